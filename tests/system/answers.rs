@@ -1,9 +1,8 @@
 //! Tests that all servers of a cluster give the same answers, or say that they have no leader.
 
-use crate::common::{Agent, Client, DEADLINE, Net, leader_of, wait_until};
+use crate::common::{Agent, Client, DEADLINE, Net, isolated, leader_of, wait_until};
 use serde_json::{Value, json};
 use std::io::Write;
-use std::process::Command;
 
 /// The GET routes that are about the node itself. All others must give the leader's answer.
 const OF_THE_NODE: [&str; 7] =
@@ -107,7 +106,7 @@ fn without_clocks(text: &str) -> String {
 #[test]
 fn a_follower_shows_secrets_only_to_those_who_may_see_them() {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let mut keygen = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut keygen = isolated(env!("CARGO_BIN_EXE_bellwether"));
     let made = keygen.args(["keygen", "token", "reader", "read"]).output().expect("it runs");
     let said = String::from_utf8_lossy(&made.stderr);
     let token = said.split_whitespace().find(|word| word.starts_with("bw_")).expect("a token");
@@ -153,7 +152,7 @@ fn a_survivor_says_that_it_has_no_leader_and_gives_a_backup_even_after_a_restart
     let socket = survivor.data_dir().join("api.sock");
     let file = home.path().join("backup");
     let done = wait_until(DEADLINE, "it gives a backup", || {
-        let mut backup = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut backup = isolated(env!("CARGO_BIN_EXE_bellwether"));
         let done = backup.arg("backup").arg(&file).arg("--addr").arg(&socket).output();
         done.ok().filter(|done| done.status.success())
     });

@@ -1,12 +1,11 @@
 //! The cause of a failed run appears wherever the run does.
 
 use crate::common::server::read_request;
-use crate::common::{Agent, DEADLINE, free_address, wait_until};
+use crate::common::{Agent, DEADLINE, free_address, isolated, wait_until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
 use std::net::TcpListener;
-use std::process::Command;
 
 const SECRET: &str = "c2VjcmV0";
 
@@ -25,7 +24,7 @@ fn serve(status: u16) -> String {
 
 /// The standard output and the standard error of a command.
 fn printed(agent: &Agent, args: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
     command.args(args).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     let output = command.output().expect("the program starts");
     String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8")

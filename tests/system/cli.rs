@@ -1,6 +1,6 @@
 //! Errors on the command line of the real program: exit codes, exact messages, and closed outputs.
 
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 use bellwether_needs::{Need, has};
 use std::fs;
 use std::fs::File;
@@ -10,12 +10,8 @@ use std::process::{Command, Output, Stdio};
 
 /// The program with nothing in its environment.
 fn program(line: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    command.args(line).env_clear().stdin(Stdio::null());
-    // A build with coverage writes its counts to this file.
-    if let Some(path) = std::env::var_os("LLVM_PROFILE_FILE") {
-        command.env("LLVM_PROFILE_FILE", path);
-    }
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
+    command.args(line).stdin(Stdio::null());
     command
 }
 
@@ -239,9 +235,9 @@ fn a_closed_output_causes_no_panic() {
         assert_eq!(status.expect("it starts").code(), Some(code), "{line:?}: closed pipes");
 
         // The shell starts it without the descriptors themselves.
-        let mut shell = Command::new("/bin/sh");
+        let mut shell = isolated("/bin/sh");
         shell.args(["-c", "exec \"$0\" \"$@\" >&- 2>&-", env!("CARGO_BIN_EXE_bellwether")]);
-        let status = shell.args(line).env_clear().status();
+        let status = shell.args(line).status();
         assert_eq!(status.expect("it starts").code(), Some(code), "{line:?}: no descriptors");
     }
 }
@@ -283,7 +279,7 @@ fn bash_completes_verbs_options_and_values() {
         (&["ls", "-o", "w"], "wide\n"),
         (&["version", ""], "\n"),
     ] {
-        let mut bash = Command::new("bash");
+        let mut bash = isolated("bash");
         bash.args(["--norc", "-c", script, env!("CARGO_BIN_EXE_bellwether")]).args(words);
         check(bash.env("BELLWETHER_ADDR", "/nowhere/api.sock"), 0, completed, "");
     }
@@ -312,7 +308,7 @@ fn fish_completes_verbs_options_and_values() {
         ("bellwether ls -o w", "wide\n"),
         ("bellwether version ", ""),
     ] {
-        let mut fish = Command::new("fish");
+        let mut fish = isolated("fish");
         fish.args(["--no-config", "-c", script, env!("CARGO_BIN_EXE_bellwether"), line]);
         check(
             fish.env("HOME", home.path()).env("BELLWETHER_ADDR", home.path().join("none")),
@@ -380,7 +376,7 @@ pub(crate) fn zsh_completing(home: &Path, line: &str) -> Command {
         print load''ed
     "#;
     let inner = file(home, "inner.zsh", inner);
-    let mut zsh = Command::new("zsh");
+    let mut zsh = isolated("zsh");
     zsh.args(["-f", "-c", script, "zsh", "", &inner, line]);
     zsh.env("HOME", home).env("PROGRAM", env!("CARGO_BIN_EXE_bellwether"));
     zsh
@@ -389,7 +385,7 @@ pub(crate) fn zsh_completing(home: &Path, line: &str) -> Command {
 /// An agent that is not root cannot open that file, and crashed on kernels that have no other way.
 #[test]
 fn the_program_does_not_read_its_auxiliary_vector_from_proc() {
-    let mut grep = Command::new("grep");
+    let mut grep = isolated("grep");
     grep.args(["-aqF", "/proc/self/auxv", env!("CARGO_BIN_EXE_bellwether")]);
     assert_eq!(grep.status().expect("grep runs").code(), Some(1));
 }

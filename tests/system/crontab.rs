@@ -3,11 +3,10 @@
 // A helper of a test fails as a test does.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 const CRONTAB: &str = include_str!("../testdata/crontab");
 const LOG: &str = "GET /a 200 \nGET /b 500 \nGET /a 200 \nGET /c 503 \n";
@@ -68,7 +67,8 @@ fn check_run(agent: &Agent, number: usize, command: &str) {
     });
     let twin = sandbox(agent.home(), 100 + number);
     let script = format!("exec 2>&1; {command}");
-    let shell = Command::new("/bin/sh").args(["-c", &script]).current_dir(&twin).output().unwrap();
+    let mut shell = isolated("/bin/sh");
+    let shell = shell.args(["-c", &script]).env("HOME", &twin).current_dir(&twin).output().unwrap();
     let wanted = String::from_utf8(shell.stdout).unwrap();
     assert_eq!(run["output"], json!(wanted), "{command}: {run}");
     assert_eq!(run["exit_code"], json!(shell.status.code()), "{command}");
@@ -95,7 +95,7 @@ fn without_a_shell_a_command_does_the_same_or_is_refused() {
 
 /// Runs a script in which `$0` is the program, and returns what it prints on both outputs.
 fn script(agent: &Agent, text: &str) -> String {
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = isolated("/bin/sh");
     shell.args(["-ec", &format!("exec 2>&1; {text}"), env!("CARGO_BIN_EXE_bellwether")]);
     let output = shell.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -117,7 +117,7 @@ fn a_second_import_replaces_no_job_and_an_unusable_owner_gets_a_warning() {
 
 #[test]
 fn an_input_without_an_end_fails_the_import() {
-    let mut import = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut import = isolated(env!("CARGO_BIN_EXE_bellwether"));
     import.args(["import", "crontab", "--user", "root", "-"]);
     let ended = import.stdin(fs::File::open("/dev/zero").unwrap()).output().unwrap();
     let said = String::from_utf8_lossy(&ended.stderr);

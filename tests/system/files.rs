@@ -3,12 +3,12 @@
 
 use crate::common::commands::{command, wait_for_rows, wait_for_text};
 use crate::common::{
-    Agent, Builder, DEADLINE, Net, leader_of, make_key, pass, program, wait_until,
+    Agent, Builder, DEADLINE, Net, isolated, leader_of, make_key, pass, program, wait_until,
 };
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -48,8 +48,8 @@ impl Etc {
         let data = agent.map_or(self.path(), Agent::data_dir);
         let script = script.replace("/etc/bellwether", &self.path().display().to_string());
         let whole = format!("reload() {{ bellwether reload --data-dir $DIR; }}\n{script}");
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", &whole]).current_dir(self.path()).stdin(Stdio::null()).env_clear();
+        let mut shell = isolated("/bin/sh");
+        shell.args(["-ec", &whole]).current_dir(self.path()).stdin(Stdio::null());
         shell.env("PATH", bin + ":/usr/bin:/bin").env("DIR", data);
         let got = shell.env("BELLWETHER_ADDR", data.join("api.sock")).output().expect("a shell");
         let out = String::from_utf8_lossy(&got.stdout).into_owned();

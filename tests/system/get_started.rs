@@ -1,11 +1,10 @@
 //! The first screen of the README: the script behind `make run`, and the request that follows it.
 
 use std::net::TcpListener;
-use std::process::Command;
 
 use bellwether_needs::{Need, has};
 
-use crate::common::{Agent, Builder, Client, program};
+use crate::common::{Agent, Builder, Client, isolated, program};
 
 const ANY_PORT: &str = "127.0.0.1:0";
 
@@ -74,7 +73,7 @@ fn the_request_in_the_readme_creates_a_job_that_runs() {
     let (options, rest) = request.split_once("127.0.0.1:8080").expect("the default address");
     let mut script = make_run(ANY_PORT).launch();
     let line = format!("curl -q --noproxy '*' {options}{}{rest}", printed_address(&mut script));
-    let output = Command::new("sh").args(["-c", &line]).output().expect("a shell");
+    let output = isolated("sh").args(["-c", &line]).output().expect("a shell");
     assert!(output.status.success(), "{output:?}");
     script.wait_for_log("run succeeded  job=disk");
 }

@@ -1,14 +1,14 @@
 //! Tests the helpers in `common`. In particular, no agent leaves a process behind, however a test
 //! ends.
 
-use crate::common::{Agent, Client, DEADLINE, alive, leftovers, wait_until};
+use crate::common::{Agent, Client, DEADLINE, alive, isolated, leftovers, program, wait_until};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::net::UnixListener;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 
 /// A script that replaces the agent, and starts processes that are hard to find: a child, a
@@ -79,7 +79,7 @@ fn a_killed_test_program_leaves_nothing_behind() {
         }
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let mut victim = Command::new(std::env::current_exe().expect("this program"))
+    let mut victim = isolated(std::env::current_exe().expect("this program"))
         .args(["--exact", NAME, "--nocapture"])
         .env(VICTIM, dir.path())
         .env("TMPDIR", dir.path())
@@ -232,6 +232,33 @@ fn a_connection_over_a_unix_socket_takes_several_requests() {
     connection.finish().expect("it is open");
     assert_eq!(server.join().expect("it ends"), "one,two");
     assert_eq!(connection.rest().expect("it closed"), b"rest");
+}
+
+/// Without a namespace, this can only ask for what most hosts have. `service::cron` builds a host.
+#[test]
+fn a_process_gets_neither_the_files_nor_the_variables_of_the_host() {
+    let mut check = isolated(program());
+    check.args(["job", "check", "/etc/environment"]).env("BELLWETHER_ADDR", "/nowhere/api.sock");
+    let said = check.output().expect("it runs").stdout;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains("No such file"), "{said}");
+
+    let variables = isolated("env").output().expect("it runs").stdout;
+    for line in String::from_utf8_lossy(&variables).lines() {
+        let name = line.split('=').next().expect("a name");
+        assert!(["LD_PRELOAD", "LLVM_PROFILE_FILE", "PATH"].contains(&name), "{name}");
+    }
+}
+
+#[test]
+fn each_test_starts_its_processes_isolated_from_the_host() {
+    let mut grep = isolated("grep");
+    grep.args(["-rnE", r"Command::new\(|\.env_clear\(", "--include=*.rs"]);
+    grep.args(["--exclude-dir=common", "--exclude-dir=golden"]);
+    let found = grep.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system")).output();
+    let found = found.expect("grep runs");
+    let lines = String::from_utf8_lossy(&found.stdout);
+    assert_eq!(found.status.code(), Some(1), "use common::isolated:\n{lines}");
 }
 
 /// Answers one connection for each of `replies`. The thread returns the requests.

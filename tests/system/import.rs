@@ -2,10 +2,10 @@
 //! year, and those around the changes of the clocks in a few zones, are compared with a small
 //! second implementation of the rules, which shares no code with the product.
 
+use crate::common::isolated;
 use bellwether::cron::{JobTraits, Schedule, Zone, parse};
 use bellwether::time::Second;
 use bellwether_needs::{Need, has};
-use std::process::Command;
 
 /// Lines that packages of Debian ship, with a user, and the file of the system itself.
 const PACKAGES: &str = r#"
@@ -177,7 +177,7 @@ fn fires_around(schedule: &str, local: &[i64], change: i64, [before, after]: [i6
 fn imported(crontab: &str, options: &[&str]) -> Vec<String> {
     let file = tempfile::NamedTempFile::new().expect("room");
     std::fs::write(file.path(), crontab).expect("room");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
     command.args(["import", "crontab", "--all", "--dialect", "debian"]).args(options);
     let found = command.arg(file.path()).output().expect("it runs");
     let text = String::from_utf8(found.stdout).expect("UTF-8");

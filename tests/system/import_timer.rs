@@ -1,9 +1,8 @@
 //! `bellwether import timer` finds units as systemd does, and prints a file that an agent takes.
 
-use crate::common::{Agent, program};
+use crate::common::{Agent, isolated, program};
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::process::Command;
 use tempfile::TempDir;
 
 const DAILY: &str = "[Timer]\nOnCalendar=daily\n[Install]\nWantedBy=timers.target\n";
@@ -44,7 +43,7 @@ impl Host {
     }
 
     fn run(&self, line: &str, address: &str) -> Printed {
-        let output = Command::new(program())
+        let output = isolated(program())
             .args(line.split(' '))
             .current_dir(self.0.path())
             .envs([("SYSTEMD_UNIT_PATH", "etc:lib"), ("TZ", "UTC"), ("BELLWETHER_ADDR", address)])

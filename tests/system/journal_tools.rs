@@ -1,14 +1,14 @@
 //! Tests the verbs of the real program that inspect, recover or move a data directory: with all
 //! kinds of damage, and while an agent writes to the directory.
 
-use crate::common::{Agent, Client, DEADLINE, NOBODY, wait_until};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, isolated, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use tempfile::TempDir;
 
 const JOURNAL: &str = "journal/0000000000000001";
@@ -17,11 +17,8 @@ const FILE_HEADER: usize = 64;
 const RECORD_HEADER: usize = 44;
 
 fn tool(line: &[&str], dir: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    command.args(line).arg(dir).env_clear();
-    if let Some(path) = std::env::var_os("LLVM_PROFILE_FILE") {
-        command.env("LLVM_PROFILE_FILE", path);
-    }
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
+    command.args(line).arg(dir);
     command.output().expect("the program can be started")
 }
 
@@ -347,7 +344,7 @@ fn other_users_get_an_error_and_root_acts_as_the_owner() {
     let stopped = Stopped::new();
     fs::set_permissions(stopped.home.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755))
         .expect("it is ours");
-    let mut command = Command::new("/bin/sh");
+    let mut command = isolated("/bin/sh");
     command.args(["-c", "exec \"$0\" \"$@\" < /dev/null"]).arg(env!("CARGO_BIN_EXE_bellwether"));
     let got = command.args(["journal", "verify"]).arg(&stopped.dir).uid(NOBODY).output();
     // The program itself may be in a directory that other users can't enter. Then this can't be
@@ -356,18 +353,18 @@ fn other_users_get_an_error_and_root_acts_as_the_owner() {
     let err = String::from_utf8_lossy(&got.stderr).into_owned();
     assert!(err.contains("ermission denied"), "{err}");
 
-    let mut command = Command::new("/bin/sh");
+    let mut command = isolated("/bin/sh");
     command.args(["-c", "exec \"$0\" \"$@\" < /dev/null"]).arg(env!("CARGO_BIN_EXE_bellwether"));
     let got = command.args(["reset", "--yes"]).arg(&stopped.dir).uid(NOBODY).output();
     let err = String::from_utf8_lossy(&got.expect("a shell").stderr).into_owned();
     assert!(err.contains("belongs to the user root") || err.contains("exec: "), "{err}");
 
     stopped.flip("runs", 20);
-    let given = Command::new("chown").args(["-R", "65534"]).arg(&stopped.dir).status();
+    let given = isolated("chown").args(["-R", "65534"]).arg(&stopped.dir).status();
     assert!(given.expect("chown(1) is installed").success());
     for verb in [&["journal", "recover", "--accept-loss"][..], &["reset", "--yes"]] {
         check(verb, &stopped.dir, 0, &[]);
-        let others = Command::new("find").arg(&stopped.dir).args(["!", "-uid", "65534"]).output();
+        let others = isolated("find").arg(&stopped.dir).args(["!", "-uid", "65534"]).output();
         assert_eq!(String::from_utf8_lossy(&others.expect("find(1) is installed").stdout), "");
     }
 }

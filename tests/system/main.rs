@@ -3,7 +3,8 @@
 //! They are threads of one process, and start other processes at any moment. So a test changes
 //! nothing that the whole process has, such as the environment, the umask or the working directory.
 //! It opens descriptors with `O_CLOEXEC`, and makes executable files with
-//! [`common::write_program`] or [`common::copy_program`].
+//! [`common::write_program`] or [`common::copy_program`]. It starts processes with
+//! [`common::isolated`], so that they depend on nothing that the host has.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
 mod answers;

@@ -2,14 +2,14 @@
 //! board that go with them.
 
 use crate::callbacks::callback;
-use crate::common::{Agent, Client, DEADLINE, free_address, wait_until};
+use crate::common::{Agent, Client, DEADLINE, free_address, isolated, wait_until};
 use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 const RULES: &str = include_str!("../../packaging/examples/prometheus-rules.yml");
 const BOARD: &str = include_str!("../../packaging/examples/grafana-board.json");
@@ -24,7 +24,7 @@ const FIXED_MAX: usize = 100;
 
 /// Runs `promtool` with these words and this input. Returns what it says.
 fn promtool(words: &[&str], input: &str) -> String {
-    let mut command = Command::new("promtool");
+    let mut command = isolated("promtool");
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/examples"));
     let mut child = command.spawn().expect("promtool starts");

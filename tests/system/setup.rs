@@ -2,12 +2,14 @@
 //! test takes the place of systemd; `make vm-test` uses the real one.
 
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, DEADLINE, DEFAULT_RUN_ON, Net, make_key, wait_until, write_program};
+use crate::common::{
+    Agent, DEADLINE, DEFAULT_RUN_ON, Net, isolated, make_key, wait_until, write_program,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -46,7 +48,7 @@ impl Host {
     /// Runs `bellwether LINE`, and checks its exit code and what it prints.
     #[track_caller]
     fn run(&mut self, line: &str, code: i32, wanted: &str) {
-        let mut command = Command::new(PROGRAM);
+        let mut command = isolated(PROGRAM);
         command.args(line.split(' ')).current_dir(self.etc.path()).stdin(Stdio::null());
         if line.starts_with("cluster") {
             command.args(["--config", "bellwether.conf", "--bind-addr", &self.address]);

@@ -1,8 +1,8 @@
 //! How `make test` and `.ci/run` count a test that lacks what it needs.
 
 use std::fs;
-use std::process::Command;
 
+use crate::common::isolated;
 use bellwether_needs::{Need, has, is_root};
 
 const PASSED: &str = "test a ... ok\ntest b ... ok\n\
@@ -22,7 +22,7 @@ fn count_lacking(lacking: &str, skips: &str, output: &str, skips_fail: bool) -> 
     fs::write(dir.path().join("output"), output).expect("room");
     let script = r#"awk -v lacking="$2" -f "$0/mark-skips.awk" skips output |
                     awk -v skips_fail=$1 -f "$0/count.awk""#;
-    let mut shell = Command::new("sh");
+    let mut shell = isolated("sh");
     shell.args(["-c", script, concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results")]);
     shell.arg(u8::from(skips_fail).to_string()).arg(lacking).current_dir(dir.path());
     let counted = shell.output().expect("a shell");
@@ -77,8 +77,8 @@ fn a_test_that_depends_on_the_user_is_noted_for_the_second_run() {
     let name = "skips::a_test_that_depends_on_the_user_is_noted_for_the_second_run";
     for question in ["user", "root", "namespaces", "program"] {
         let file = tempfile::NamedTempFile::new().expect("a file");
-        let mut child = Command::new(std::env::current_exe().expect("this program"));
-        child.args(["--exact", name]).env("TEST_QUESTION", question).env_remove("TEST_SKIPS");
+        let mut child = isolated(std::env::current_exe().expect("this program"));
+        child.args(["--exact", name]).env("TEST_QUESTION", question);
         let output = child.env("TEST_DEPENDENT", file.path()).output().expect("it starts");
         assert!(output.status.success(), "{output:?}");
         let noted = fs::read_to_string(file.path()).expect("it is there");
@@ -95,7 +95,7 @@ fn a_missing_program_is_recorded_with_the_name_of_its_test() {
     }
     let name = "skips::a_missing_program_is_recorded_with_the_name_of_its_test";
     let file = tempfile::NamedTempFile::new().expect("a file");
-    let mut child = Command::new(std::env::current_exe().expect("this program"));
+    let mut child = isolated(std::env::current_exe().expect("this program"));
     child.args(["--exact", name]).env("TEST_IS_CHILD", "1").env("TEST_SKIPS", file.path());
     let output = child.output().expect("it starts");
     let skips = fs::read_to_string(file.path()).expect("it is there");

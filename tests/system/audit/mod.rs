@@ -2,7 +2,7 @@
 
 mod access;
 
-use crate::common::{Agent, DEADLINE, Net, leader_of, make_key, program, wait_until};
+use crate::common::{Agent, DEADLINE, Net, isolated, leader_of, make_key, program, wait_until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -13,10 +13,10 @@ const MANUAL: &str = include_str!("../../../docs/audit.md");
 
 /// A shell in the home of `agent`, in which `bellwether` talks to it and `$DIR` is its directory.
 fn shell(agent: &Agent, script: &str) -> Command {
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = isolated("/bin/sh");
     let program = program();
     let bin = program.parent().expect("the program is in a directory").display().to_string();
-    shell.args(["-ec", script]).current_dir(agent.home()).stdin(Stdio::null()).env_clear();
+    shell.args(["-ec", script]).current_dir(agent.home()).stdin(Stdio::null());
     shell.env("PATH", bin + ":/usr/bin:/bin").env("TZ", "UTC").env("DIR", agent.data_dir());
     shell.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     shell

@@ -1,14 +1,13 @@
 //! Which files `bellwether backup` writes, renames and deletes.
 
 use crate::common::commands::command;
-use crate::common::{Agent, NOBODY, copy_program, program};
+use crate::common::{Agent, NOBODY, copy_program, isolated, program};
 use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 
 pub(super) fn names_in(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("a directory").flatten();
@@ -127,9 +126,9 @@ fn a_user_can_leave_a_backup_in_a_directory_that_only_others_can_read() {
     let _agent = Agent::builder().args(["--socket", &socket, "--socket-role", &role]).start();
     copy_program(program(), &path("bellwether"));
     for target in ["drop/new", "drop/new", "drop/collected", "drop/"] {
-        let mut backup = Command::new(path("bellwether"));
+        let mut backup = isolated(path("bellwether"));
         backup.arg("backup").arg(path(target)).uid(NOBODY).gid(NOBODY);
-        let done = backup.env_clear().env("BELLWETHER_ADDR", &socket).output().expect("it runs");
+        let done = backup.env("BELLWETHER_ADDR", &socket).output().expect("it runs");
         assert!(done.status.success(), "{target}: {done:?}");
     }
     let names = names_in(&path("drop"));

@@ -2,7 +2,7 @@
 
 use super::programs::finished_run;
 use super::{Calm, names};
-use crate::common::{Agent, Client, DEADLINE, wait_until};
+use crate::common::{Agent, Client, DEADLINE, isolated, wait_until};
 use bellwether_needs::{Need, has, is_root};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -423,7 +423,7 @@ fn a_very_long_path_is_no_limit() {
 }
 
 fn make_fifo(path: &Path) {
-    let made = std::process::Command::new("mkfifo").arg(path).status().expect("mkfifo runs");
+    let made = isolated("mkfifo").arg(path).status().expect("mkfifo runs");
     assert!(made.success());
 }
 

@@ -6,11 +6,10 @@ use super::driver::{Browser, Tab};
 use super::fleet::{Fleet, nightly};
 use super::{address, open, run_to_end};
 use crate::callbacks::callback;
-use crate::common::{Agent, DEADLINE, pass, program, refuse_test_hooks, say, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, pass, program, refuse_test_hooks, say, wait_until};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -317,7 +316,7 @@ fn first_rows_ms(tab: &Tab<'_>, agent: &Agent, view: &str) -> f64 {
 }
 
 fn status_ms(program: &Path, agent: &Agent, wanted: &str) -> f64 {
-    let mut status = Command::new(program);
+    let mut status = isolated(program);
     status.arg("status").env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     let started = Instant::now();
     let done = status.output().expect("the program runs");

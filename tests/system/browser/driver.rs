@@ -2,7 +2,7 @@
 //! (<https://chromedevtools.github.io/devtools-protocol/>): JSON texts, each followed by a zero
 //! byte.
 
-use crate::common::{DEADLINE, Keeper, wait_until};
+use crate::common::{DEADLINE, Keeper, isolated, wait_until};
 use bellwether::sys::user;
 use bellwether::text::from_base64;
 use bellwether_needs::{Need, has};
@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell, RefMut};
 use std::fs;
 use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Instant;
@@ -118,13 +118,15 @@ impl Chromium {
         let profile = tempfile::tempdir().expect("a folder for the profile can be made");
         let (input, commands) = io::pipe().expect("a pipe");
         let (messages, output) = io::pipe().expect("a pipe");
-        let mut command = Command::new("sh");
+        let mut command = isolated("sh");
         command.args(["-c", START, "chromium"]).args(FLAGS).args(LEAN_FLAGS);
         // The sandbox refuses root.
         if user::uid() == 0 {
             command.arg("--no-sandbox");
         }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
+        // The browser finds the zone of the host in ways that the library does not cover.
+        command.env_remove("LD_PRELOAD").env("TZ", "UTC");
         command.env("HOME", profile.path()).stdin(input).stdout(output).stderr(Stdio::null());
         let keeper = Keeper::start(command).expect("the browser starts");
         let (sender, receiver) = channel();

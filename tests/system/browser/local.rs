@@ -1,10 +1,10 @@
 //! `bellwether ui`, which brings the dashboard of an agent to a browser on the same host.
 
 use super::driver::Browser;
-use crate::common::{Agent, Client, DEADLINE, Keeper, Reply, wait_until};
+use crate::common::{Agent, Client, DEADLINE, Keeper, Reply, isolated, wait_until};
 use serde_json::json;
 use std::io::{self, BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 /// How many connections the verb accepts at the same time.
 const CONNECTIONS_MAX: usize = 64;
@@ -20,8 +20,8 @@ impl Local {
     #[track_caller]
     fn start(agent: &Agent) -> Self {
         let (reader, writer) = io::pipe().expect("a pipe");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-        command.arg("ui").env_clear().env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+        let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
+        command.arg("ui").env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::null());
         let keeper = Keeper::start(command).expect("the program starts");
         let mut address = String::new();

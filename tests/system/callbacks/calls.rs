@@ -4,7 +4,6 @@ use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use bellwether_needs::{Need, has};
 use jiff::Timestamp;
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::receiver::{OK, Receiver, Response, redirect};
 use crate::common::commands::{command, wait_for_text};
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 
 const FOLLOW: (&str, &str) = ("redirects", "true");
 const EMPTIED: &str = "a 302 redirect to 127.0.0.1 made the request an empty GET";
@@ -140,7 +139,7 @@ fn signature(request: &str, key: &str) -> String {
     let body = request.split_once("\n\n").expect("a head").1;
     let signed = [header(request, "webhook-id"), header(request, "webhook-timestamp"), body];
     let script = "printf %s \"$0\" | openssl sha256 -hmac \"$1\" -binary | base64";
-    let hash = Command::new("sh").args(["-c", script, &signed.join("."), key]).output();
+    let hash = isolated("sh").args(["-c", script, &signed.join("."), key]).output();
     format!("v1,{}", String::from_utf8_lossy(&hash.expect("it runs").stdout).trim())
 }
 

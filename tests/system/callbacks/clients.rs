@@ -4,7 +4,6 @@
 use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
-use std::process::Command;
 use std::{fs, thread};
 
 use bellwether_needs::{Need, has};
@@ -14,7 +13,7 @@ use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook};
 use super::receiver::Response::{self, Close, Endless, Hold};
 use super::receiver::{OK, Receiver, redirect};
-use crate::common::program;
+use crate::common::{isolated, program};
 
 const CHUNKED: &str = "Transfer-Encoding: chunked\r\n\r\n";
 const SUCCESS: &str = "ok\nHTTP status 200\n";
@@ -315,7 +314,7 @@ fn a_name_whose_ipv6_address_is_dead_is_reached_by_ipv4() {
         [("app.test", 0, SUCCESS), ("other.test", 6, "curl: (6)\nHTTP status 000\n")]
     {
         for client in SENDERS {
-            let mut command = Command::new("/usr/bin/unshare");
+            let mut command = isolated("/usr/bin/unshare");
             command.args(["-m", "/bin/sh", "-ec", script, "sh"]).arg(program()).current_dir(&dir);
             let found =
                 client.send_through(command, &job(&format!("http://{host}:{port}"), &[]), &[]);

@@ -17,14 +17,13 @@ mod unsent;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::common::commands::{screen, wait_for_text};
-use crate::common::{Agent, DEADLINE, program, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, program, wait_until};
 use receiver::{OK, Receiver, Response, redirect};
 
 pub(crate) fn callback(url: &str, at: Timestamp) -> Value {
@@ -172,7 +171,7 @@ fn the_recipes_of_the_manual_work() {
     let shell = |script: &str| {
         let programs = program().with_file_name("");
         let script = format!("PATH={}:$PATH\n{script}", programs.display());
-        let output = Command::new("sh").args(["-ec", &script]).output().expect("it starts");
+        let output = isolated("sh").args(["-ec", &script]).output().expect("it starts");
         assert!(output.status.success(), "{script}: {output:?}");
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };

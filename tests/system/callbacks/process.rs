@@ -13,7 +13,7 @@ use bellwether::launcher::protocol::caller::{CallEnd, CallOrder, CallerReply, Ca
 use bellwether::sys::unix_socket::packet_pair;
 use regex_lite::Regex;
 
-use crate::common::{DEADLINE, Pid, program};
+use crate::common::{DEADLINE, Pid, isolated, program};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum HttpClient {
@@ -78,7 +78,7 @@ impl Sender {
 
     /// The exit code, and the output without the wording of an error, which each curl changes.
     pub(crate) fn send(self, input: &str, env: &[(&str, &str)]) -> (i32, String) {
-        self.send_through(Command::new(program()), input, env)
+        self.send_through(isolated(program()), input, env)
     }
 
     /// The same with a command that ends in the program.
@@ -88,7 +88,7 @@ impl Sender {
         input: &str,
         env: &[(&str, &str)],
     ) -> (i32, String) {
-        command.env_clear().envs(env.iter().copied());
+        command.envs(env.iter().copied());
         let path = std::env::var("PATH").expect("it is set");
         match self.client() {
             HttpClient::BuiltIn => command.env("PATH", "/none"),
@@ -122,8 +122,8 @@ pub(crate) struct Caller {
 impl Caller {
     /// On a host without curl.
     pub(crate) fn start() -> Self {
-        let mut command = Command::new(program());
-        command.env_clear().env("PATH", "/none");
+        let mut command = isolated(program());
+        command.env("PATH", "/none");
         Self::through(command)
     }
 

@@ -1,20 +1,19 @@
 //! Two agents with copies of one worker's data directory.
 
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::{Cluster, with_a_worker};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, Builder, DEADLINE, pass, wait_until};
+use crate::common::{Agent, Builder, DEADLINE, isolated, pass, wait_until};
 
 /// Stops the worker, and returns an agent for a copy of its directory, with another address.
 fn stop_and_copy(cluster: &mut Cluster) -> Builder {
     let dir = cluster.home.path().join("copy");
     cluster.agents[1].stop();
-    let mut cp = Command::new("cp");
+    let mut cp = isolated("cp");
     assert!(cp.arg("-a").arg(cluster.agents[1].data_dir()).arg(&dir).status().unwrap().success());
     let copy = Agent::builder().args(["--server=false"]).data_dir(dir).flag("--node-name", "n2");
     let copy = copy.flag("--bind-addr", &cluster.net.address(3));

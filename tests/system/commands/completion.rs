@@ -1,11 +1,10 @@
 //! What real shells offer with the help of an agent.
 
 use std::path::Path;
-use std::process::Command;
 
 use super::check;
 use crate::cli::zsh_completing;
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 use bellwether_needs::{Need, has};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -81,7 +80,7 @@ fn the_shells_complete_each_value_by_its_kind() {
 
 /// The sorted words that `shell` offers at the end of `line`.
 fn offered(shell: &str, home: &Path, socket: &Path, line: &str) -> String {
-    let mut command = Command::new(shell);
+    let mut command = isolated(shell);
     if shell == "zsh" {
         command = zsh_completing(home, &format!("{PROGRAM} {line}"));
     } else if shell == "fish" {

@@ -1,13 +1,13 @@
 //! A command on a selection leaves out a job that changes between its check and its request.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::json;
 
 use super::on_call::add;
 use crate::browser::proxy::{Fault, Proxy};
 use crate::common::commands::command;
-use crate::common::{Agent, program};
+use crate::common::{Agent, isolated, program};
 
 #[test]
 fn a_selection_leaves_out_what_has_changed_and_goes_on() {
@@ -36,7 +36,7 @@ fn a_selection_leaves_out_what_has_changed_and_goes_on() {
         command(&agent, before);
         let proxy = Proxy::start(&agent);
         proxy.disturb(Fault::Hold, |line| !line.starts_with("GET") && !line.contains("dry-run"));
-        let mut client = Command::new(program());
+        let mut client = isolated(program());
         client.args(words.split(' ')).arg("team=x");
         client.env("BELLWETHER_ADDR", proxy.address().trim_end_matches("ui/"));
         client.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());

@@ -1,13 +1,13 @@
 //! Runs the examples of bellwether(1) as they stand, and compares what a person sees with a record.
 //! `TRANSCRIPTS_REWRITE=1` writes the records anew.
 
-use crate::common::{Agent, Client, DEADLINE, at_terminal, wait_until};
+use crate::common::{Agent, Client, DEADLINE, at_terminal, isolated, wait_until};
 use regex_lite::Regex;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 const PAGE: &str = include_str!("../../../man/bellwether.1");
 /// The id of a run in the examples.
@@ -133,8 +133,8 @@ impl Stage {
     /// Runs a line in a shell. Returns what it prints and the exit code, without what varies.
     fn run(&self, line: &str, reader: Reader) -> String {
         let home = self.agent.home();
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &self.prepare(line)]).current_dir(home).stdin(Stdio::null()).env_clear();
+        let mut shell = isolated("/bin/sh");
+        shell.args(["-c", &self.prepare(line)]).current_dir(home).stdin(Stdio::null());
         shell.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display())).env("TERM", "xterm");
         shell.env("BELLWETHER_ADDR", self.agent.data_dir().join("api.sock")).env("EDITOR", "true");
         let (code, text) = match reader {
@@ -201,8 +201,8 @@ fn colours_can_be_turned_off() {
     for (name, value, has_colours) in
         [("A", "", true), ("NO_COLOR", "", true), ("NO_COLOR", "1", false), ("TERM", "dumb", false)]
     {
-        let mut jobs = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-        jobs.arg("jobs").env_clear().env("TERM", "xterm").env(name, value);
+        let mut jobs = isolated(env!("CARGO_BIN_EXE_bellwether"));
+        jobs.arg("jobs").env("TERM", "xterm").env(name, value);
         jobs.env("BELLWETHER_ADDR", stage.agent.data_dir().join("api.sock"));
         let (_, text) = at_terminal(&mut jobs, 80);
         assert!(text.contains("✕ failing"), "{name}={value}: {text}");
@@ -218,7 +218,7 @@ fn people_read_schedules_in_words_and_programs_as_they_are() {
         agent.unix().post("/v1/jobs", job).expect(201);
     }
     let jobs = || {
-        let mut jobs = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut jobs = isolated(env!("CARGO_BIN_EXE_bellwether"));
         jobs.arg("jobs").env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         jobs
     };

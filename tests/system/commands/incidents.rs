@@ -2,13 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{check, check_command, run};
-use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, isolated, wait_until, write_program};
 
 const INCIDENTS: &str = include_str!("../../../docs/incidents.md");
 const JOBS: &str = include_str!("../../../docs/jobs.md");
@@ -25,7 +24,7 @@ fn recipe<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
 #[track_caller]
 fn follow(agent: &Agent, line: &str, parts: &[&str]) {
     let bin = Path::new(env!("CARGO_BIN_EXE_bellwether")).parent().expect("a directory");
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = isolated("/bin/sh");
     shell.args(["-c", line]).env("PATH", bin);
     shell.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     check_command(&mut shell, 0, parts, &[]);
@@ -295,7 +294,7 @@ fn two_jobs_with_one_lock_run_one_after_the_other() {
     check(&agent, &["job", "enable", "incremental"], 0, &[], &[]);
     follow(&agent, why, &["waits for the lock database, held by full"]);
     for (name, has_output) in [("full", true), ("incremental", false)] {
-        let mut why = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut why = isolated(env!("CARGO_BIN_EXE_bellwether"));
         why.args(["why", name]).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let text = String::from_utf8(why.output().expect("it runs").stdout).expect("UTF-8");
         assert_eq!(text.contains("Output:"), has_output, "{text}");
@@ -317,7 +316,7 @@ fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
     let ok = |line: &[&str], parts: &[&str]| check(&agent, line, 0, parts, &[]);
     for command in [&["jobs"][..], &["upcoming"], &["job", "export"]] {
         let line = [command, &["--user", "bob"]].concat();
-        let mut program = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut program = isolated(env!("CARGO_BIN_EXE_bellwether"));
         program.args(line).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let out = String::from_utf8(program.output().expect("it runs").stdout).expect("text");
         assert!(out.contains("b1") && out.contains("b2") && !out.contains("ann1"), "{out}");

@@ -10,7 +10,7 @@ use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{check_command, command};
-use crate::common::{Agent, DEADLINE, program, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, isolated, program, wait_until, write_program};
 
 /// Keeps the crontab in a file. If `kill` exists, it kills its caller after it has stored one.
 const CRONTAB_PROGRAM: &str = r#"#!/bin/sh
@@ -54,13 +54,13 @@ impl Host {
 }
 
 fn own_name() -> String {
-    let output = Command::new("id").arg("-un").output().expect("it runs");
+    let output = isolated("id").arg("-un").output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
 #[test]
 fn the_comparison_names_the_command_that_lets_an_older_job_skip() {
-    if !has(&[Need::NoStoppedCron, Need::TimeZones]) {
+    if !has(&[Need::TimeZones]) {
         return;
     }
     let host = Host::new();
@@ -78,7 +78,7 @@ fn the_comparison_names_the_command_that_lets_an_older_job_skip() {
     let warning = String::from_utf8_lossy(&said.stderr);
     assert!(said.status.success(), "{said:?}");
     let (_, words) = warning.split_once("such runs: bellwether ").expect("a remedy");
-    let mut shell = Command::new("sh");
+    let mut shell = isolated("sh");
     shell.args(["-c", &format!("\"$0\" {words}")]).arg(program());
     shell.env("BELLWETHER_ADDR", host.agent.data_dir().join("api.sock"));
     assert!(shell.output().expect("a shell").status.success(), "{words}");
@@ -87,7 +87,7 @@ fn the_comparison_names_the_command_that_lets_an_older_job_skip() {
 
 #[test]
 fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
-    if !has(&[Need::NoStoppedCron, Need::TimeZones]) {
+    if !has(&[Need::TimeZones]) {
         return;
     }
     let host = Host::new();
@@ -176,9 +176,6 @@ fn a_moved_line_that_fails_without_output_alerts_the_recipients_in_the_settings(
 
 #[test]
 fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
-    if !has(&[Need::NoStoppedCron]) {
-        return;
-    }
     let host = Host::new();
     let rows = [
         ("false-test", "[ -x /nowhere ] && exit 3", 199),
@@ -215,9 +212,6 @@ fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
 
 #[test]
 fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
-    if !has(&[Need::NoStoppedCron]) {
-        return;
-    }
     let host = Host::new();
     fs::write(host.file("table"), CRONTAB).expect("room");
     let job = json!({"name": "other", "schedule": "0 3 1 1 *", "command": "backup --all || true",
@@ -229,9 +223,6 @@ fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
 
 #[test]
 fn a_line_with_another_time_runs_twice_only_beside_a_job_from_a_crontab() {
-    if !has(&[Need::NoStoppedCron]) {
-        return;
-    }
     let user = own_name();
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("shop");

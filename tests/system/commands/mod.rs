@@ -19,7 +19,7 @@ mod starts;
 mod verbose;
 
 use crate::common::commands::{row_of, wait_for_rows};
-use crate::common::{Agent, DEADLINE, NOBODY, Net, copy_program, make_key, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, Net, copy_program, isolated, make_key, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -34,13 +34,9 @@ pub(crate) fn run(agent: &Agent, line: &[&str]) -> Output {
 }
 
 fn command(agent: &Agent, line: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    command.args(line).env_clear().stdin(Stdio::null());
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
+    command.args(line).stdin(Stdio::null());
     command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
-    // A build with coverage writes its counts to this file.
-    if let Some(path) = std::env::var_os("LLVM_PROFILE_FILE") {
-        command.env("LLVM_PROFILE_FILE", path);
-    }
     command
 }
 
@@ -344,7 +340,7 @@ fn a_run_is_requested_again_with_the_same_key() {
         }
         keys
     });
-    let mut run = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut run = isolated(env!("CARGO_BIN_EXE_bellwether"));
     run.args(["run", "a"]).env("BELLWETHER_ADDR", &path);
     check_command(&mut run, 0, &["a runs; "], &[]);
     let keys = server.join().expect("it ends");
@@ -363,7 +359,7 @@ fn a_run_whose_outcome_stays_unknown_is_given_up_by_time() {
         }
     });
     let begun = std::time::Instant::now();
-    let mut run = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut run = isolated(env!("CARGO_BIN_EXE_bellwether"));
     run.args(["run", "a"]).env("BELLWETHER_ADDR", &path);
     check_command(&mut run, 4, &[], &[]);
     assert!(begun.elapsed().as_secs() >= 15, "it outlasts a restart of the agent");
@@ -615,8 +611,8 @@ fn the_status_tells_a_user_without_a_role_that_no_job_was_checked() {
         Agent::builder().args(["--socket", &socket, "--socket-role", "user:1 read"]).start();
     let program = shared.path().join("bellwether");
     copy_program(env!("CARGO_BIN_EXE_bellwether"), &program);
-    let mut status = Command::new(program);
-    status.arg("status").uid(NOBODY).gid(NOBODY).env_clear().env("BELLWETHER_ADDR", &socket);
+    let mut status = isolated(program);
+    status.arg("status").uid(NOBODY).gid(NOBODY).env("BELLWETHER_ADDR", &socket);
     let out = ["This node is ready. No job was checked"];
     check_command(&mut status, 0, &out, &["added to a group in socket-role"]);
 }

@@ -1,6 +1,7 @@
 //! A running agent, and how it is started.
 
 use super::client::{Client, Reply};
+use super::host::{self, isolated};
 use super::keeper::Keeper;
 use super::log::Log;
 use super::process::{self, Pid};
@@ -36,8 +37,8 @@ pub(crate) fn refuse_test_hooks() {
     }
 }
 
-/// The arguments and the environment for an agent. The environment contains only the mark, `PATH`,
-/// and the variables that [`Builder::env`] adds.
+/// The arguments and the environment for an agent. The environment contains only the mark, what
+/// [`isolated`] sets, and the variables that [`Builder::env`] adds.
 #[derive(Clone, Debug)]
 pub(crate) struct Builder {
     program: PathBuf,
@@ -142,14 +143,14 @@ impl Builder {
         let mut command;
         match (&self.stand_in, &self.through) {
             (Some(script), _) => {
-                command = Command::new("/bin/sh");
+                command = isolated("/bin/sh");
                 command.args(["-c", script, "stand-in"]).arg(data_dir);
             }
             (None, through) => {
                 command = match through {
-                    None => Command::new(&self.program),
+                    None => isolated(&self.program),
                     Some(script) => {
-                        let mut shell = Command::new("/bin/sh");
+                        let mut shell = isolated("/bin/sh");
                         shell.args(["-c", script, "through"]).arg(&self.program);
                         shell
                     }
@@ -158,16 +159,18 @@ impl Builder {
             }
         }
         command.args(&self.flags).current_dir(home).stdin(Stdio::null());
-        command.env_clear().env(MARK, id).env("RUST_BACKTRACE", "1").env(DEFAULT_RUN_ON, "all");
-        // The host of the tests may have a real `sendmail`.
+        command.env(MARK, id).env("RUST_BACKTRACE", "1").env(DEFAULT_RUN_ON, "all");
+        // The host of a benchmark, or one that a test builds, may have a real `sendmail`.
         command.env("BELLWETHER_DEFAULT_NOTIFY_MAIL", "none");
-        // A build with coverage writes its counts to the second one.
-        for name in ["PATH", "LLVM_PROFILE_FILE"] {
-            if let Some(value) = std::env::var_os(name) {
+        for (name, value) in &self.env {
+            if name == "LD_PRELOAD"
+                && let Some(library) = host::library()
+            {
+                command.env(name, format!("{library}:{value}"));
+            } else {
                 command.env(name, value);
             }
         }
-        command.envs(self.env.iter().map(|(name, value)| (name, value)));
         command
     }
 }

@@ -1,9 +1,8 @@
 //! Commands for a running agent, and what they print.
 
-use std::process::Command;
 use std::time::Duration;
 
-use super::{Agent, DEADLINE, at_terminal, program, wait_until};
+use super::{Agent, DEADLINE, at_terminal, isolated, program, wait_until};
 
 /// A cluster may have to notice a failure first.
 const PRINTS_WITHIN: Duration = Duration::from_secs(30);
@@ -11,7 +10,7 @@ const PRINTS_WITHIN: Duration = Duration::from_secs(30);
 /// Runs `bellwether WORDS` for the node of `agent`. Returns the exit code and all that it prints.
 pub(crate) fn command(agent: &Agent, words: &str) -> (Option<i32>, String) {
     let words = words.replace("DIR", &agent.data_dir().to_string_lossy());
-    let mut command = Command::new(program());
+    let mut command = isolated(program());
     command.args(words.split(' ')).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     let done = command.output().expect("the program runs");
     (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
@@ -29,7 +28,7 @@ pub(crate) const COLUMNS: u16 = 80;
 
 /// What a command shows at a terminal, without colours.
 pub(crate) fn screen(agent: &Agent, words: &str) -> String {
-    let mut command = Command::new(program());
+    let mut command = isolated(program());
     command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
     command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     at_terminal(&mut command, COLUMNS).1

@@ -11,6 +11,7 @@ mod client;
 pub(crate) mod commands;
 pub(crate) mod crowd;
 mod executable;
+mod host;
 mod keeper;
 mod log;
 mod moment;
@@ -24,6 +25,7 @@ pub(crate) use agent::{Agent, Builder, DEFAULT_RUN_ON, program, refuse_test_hook
 pub(crate) use certificate::{Certificate, LOCAL};
 pub(crate) use client::{Client, Connection, Reply};
 pub(crate) use executable::{copy_program, write_program};
+pub(crate) use host::isolated;
 pub(crate) use keeper::Keeper;
 pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
 pub(crate) use net::{Net, free_address, leader_of, make_key};

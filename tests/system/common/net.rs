@@ -1,6 +1,6 @@
 //! What agents need to form a cluster on this host: addresses that no other test uses, and a key.
 
-use super::{Agent, Builder, DEADLINE, Seed, program, wait_until};
+use super::{Agent, Builder, DEADLINE, Seed, isolated, program, wait_until};
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,7 +8,6 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
-use std::process::Command;
 use std::sync::Mutex;
 
 /// A socket for each subnet that this process has taken. Agents outlive their `Net`, so these stay.
@@ -90,7 +89,7 @@ pub(crate) fn leader_of(servers: &[Agent]) -> usize {
 
 /// Lets `program` make a key, and writes it to the new file `path`.
 pub(crate) fn make_key(program: &Path, path: &Path) {
-    let made = Command::new(program).arg("keygen").output().expect("the program runs");
+    let made = isolated(program).arg("keygen").output().expect("the program runs");
     assert!(made.status.success(), "{made:?}");
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     file.and_then(|mut file| file.write_all(&made.stdout)).expect("a key can be written");

@@ -1,14 +1,13 @@
 //! What a command is, and what its output becomes.
 
 use std::fs;
-use std::process::Command;
 
 use bellwether_needs::{Need, has};
 use serde_json::json;
 
 use super::{manual, plain, run, write};
 use crate::common::commands::{command, wait_for_text};
-use crate::common::{DEADLINE, program, wait_until};
+use crate::common::{DEADLINE, isolated, program, wait_until};
 
 #[test]
 fn the_syntax_of_a_shell_is_refused_without_one_and_works_with_bash() {
@@ -41,7 +40,7 @@ fn an_added_pipe_fails_with_its_first_command() {
         ("both", "cat missing &>/dev/null", "failed", "status 1"),
         ("test", "[[ -d / ]] && echo done | cat", "succeeded", ""),
     ] {
-        let mut add = Command::new(program());
+        let mut add = isolated(program());
         add.args(["add", name, "@manually", "--", script]);
         add.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         assert!(add.output().expect("it runs").status.success(), "{script}");

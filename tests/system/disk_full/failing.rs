@@ -1,10 +1,9 @@
 //! A disk that fails in other ways than by being full: the agent ends at once and says why, and
 //! what it had answered is there when it starts again. The same shim counts the syncs of a run.
 
-use crate::common::Agent;
+use crate::common::{Agent, isolated};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 /// Stands before the C library in the agent: while the file that `DISK_FAILS` names is there, what
 /// that names first fails with the error number that comes second. The file that `DISK_SYNCS` names
@@ -60,7 +59,7 @@ fn compile(dir: &Path) -> String {
     let source = dir.join("shim.c");
     let shim = dir.join("shim.so");
     fs::write(&source, SHIM).expect("it can be written");
-    let mut cc = Command::new("cc");
+    let mut cc = isolated("cc");
     cc.args(["-shared", "-fPIC", "-o"]).arg(&shim).arg(&source).arg("-ldl");
     assert!(cc.status().expect("there is a compiler").success());
     shim.to_str().expect("a plain path").to_owned()

@@ -1,13 +1,13 @@
 //! A small file system in memory, in a mount namespace of its own, which an agent's data directory
 //! is on. It goes when the last process in its namespace has ended.
 
-use crate::common::{Agent, Builder, OPEN_HOME_OF_ROOT};
+use crate::common::{Agent, Builder, OPEN_HOME_OF_ROOT, isolated};
 use bellwether_needs::{Need, has, is_root, unshare_mounts};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use tempfile::TempDir;
 
 /// Mounts the file system on `$1` with the options `$2`, then mounts it anew with those that it
@@ -42,7 +42,7 @@ impl SmallDisk {
     fn mount(kib: u64) -> io::Result<Self> {
         let dir = tempfile::Builder::new().prefix("bellwether-disk-").tempdir()?;
         let script = format!("{OPEN_HOME_OF_ROOT}\n{HOLDER}");
-        let mut command = Command::new("env");
+        let mut command = isolated("env");
         command.args(unshare_mounts().split(' '));
         command.args(["/bin/sh", "-c", &script, "holder"]).arg(dir.path());
         command.arg(format!("size={kib}k,mode=700"));

@@ -1,6 +1,6 @@
 //! A host of its own for the examples of a page, with the paths, names and ports of the manual.
 
-use crate::common::{at_terminal, program};
+use crate::common::{at_terminal, isolated, program};
 use regex_lite::Regex;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -24,7 +24,7 @@ pub(super) struct Stage {
 impl Stage {
     /// A container that hides parts of `/proc` forbids a new one.
     pub(super) fn is_possible() -> bool {
-        let mut unshare = Command::new("unshare");
+        let mut unshare = isolated("unshare");
         unshare.args(["--map-root-user", "--pid", "--fork", "--mount-proc", "true"]);
         unshare.output().is_ok_and(|output| output.status.success())
     }
@@ -32,9 +32,9 @@ impl Stage {
     /// Boots a host, and calls the function `start` of `setup`.
     pub(super) fn start(setup: &str) -> Result<Self, String> {
         let dir = tempfile::Builder::new().prefix("bellwether-test-").tempdir().expect("room");
-        let mut unshare = Command::new("unshare");
+        let mut unshare = isolated("unshare");
         unshare.args(["--map-root-user", "--mount", "--net", "--uts", "--pid", "--kill-child"]);
-        unshare.args(["sh", HOST]).arg(dir.path()).arg(program());
+        unshare.args(["sh", HOST]).arg(dir.path()).arg(program()).env_remove("LD_PRELOAD");
         let mut host =
             unshare.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
         let mut line = String::new();
@@ -81,7 +81,7 @@ impl Stage {
 
     fn shell(&self, script: &str) -> Command {
         let pid = self.host.id().to_string();
-        let mut shell = Command::new("nsenter");
+        let mut shell = isolated("nsenter");
         shell.args(["--target", &pid, "--preserve-credentials", "--user", "--mount", "--net"]);
         shell.args(["--uts", &format!("--pid=/proc/{pid}/ns/pid_for_children")]);
         shell.args([
@@ -92,11 +92,9 @@ impl Stage {
             "-c",
             &format!("{RESTORE}; {script}"),
         ]);
-        shell
-            .env_clear()
-            .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+        shell.env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
         shell.envs([("HOME", "/root"), ("LANG", "C.UTF-8"), ("TERM", "xterm"), ("NO_COLOR", "1")]);
-        shell.stdin(Stdio::null());
+        shell.env_remove("LD_PRELOAD").stdin(Stdio::null());
         shell
     }
 }

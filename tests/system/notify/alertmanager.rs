@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::incidents::acknowledge;
 use super::{notice, output_of};
-use crate::common::{Agent, DEADLINE, free_address, wait_until};
+use crate::common::{Agent, DEADLINE, free_address, isolated, wait_until};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/notify/alertmanager");
 
@@ -27,7 +27,7 @@ impl Alertmanager {
         let config = dir.path().join("config.yml");
         let log = dir.path().join("log");
         fs::write(&config, "route: {receiver: none}\nreceivers: [{name: none}]\n").expect("a file");
-        let process = Command::new("prometheus-alertmanager")
+        let process = isolated("prometheus-alertmanager")
             .args(["--web.listen-address=127.0.0.1:0", "--cluster.listen-address="])
             .arg(format!("--config.file={}", config.display()))
             .arg(format!("--storage.path={}", dir.path().display()))
@@ -50,7 +50,7 @@ impl Alertmanager {
     }
 
     fn firing(&self) -> usize {
-        let output = Command::new("curl").args(["-qsS", &self.url]).output().expect("curl runs");
+        let output = isolated("curl").args(["-qsS", &self.url]).output().expect("curl runs");
         serde_json::from_slice::<Vec<Value>>(&output.stdout).expect("a list of alerts").len()
     }
 }
@@ -116,7 +116,7 @@ fn an_alert_ends_although_the_clock_of_the_sender_is_ahead() {
         for (event, firing) in [("failure", 1), ("recovery", 0)] {
             let mut notice = notice(event, "backup", "x");
             notice["since"] = "2020-01-01T00:00:00.5Z".into();
-            let mut script = Command::new("faketime")
+            let mut script = isolated("faketime")
                 .args(["-f", offset, SCRIPT, &alertmanager.options()])
                 .stdin(Stdio::piped())
                 .spawn()

@@ -9,13 +9,13 @@ pub(crate) mod outputs;
 mod settings;
 
 use crate::common::server::read_request;
-use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, isolated, wait_until, write_program};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
@@ -108,7 +108,7 @@ fn output_of(words: &str, config: &str, json: &Value) -> Output {
     let file = dir.path().join("options");
     fs::write(&file, config).expect("a file");
     let script = format!("{}/packaging/notify/{name}", env!("CARGO_MANIFEST_DIR"));
-    let mut child = Command::new(script)
+    let mut child = isolated(script)
         .args(words)
         .arg(&file)
         .stdin(Stdio::piped())

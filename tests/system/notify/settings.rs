@@ -6,7 +6,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::{serve, serve_with};
-use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, isolated, wait_until, write_program};
 
 /// An agent with a directory for its settings, which is also its whole `PATH`.
 struct Host {
@@ -33,7 +33,7 @@ impl Host {
     /// Reloads it with these `settings`, which must give no warning.
     fn reload(&self, settings: &str) {
         fs::write(self.dir.path().join("settings"), settings).expect("written");
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
         command.args(["reload", "--data-dir"]).arg(self.agent.data_dir());
         let output = command.output().expect("it starts");
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");

@@ -3,11 +3,10 @@
 
 use super::demands::run_with;
 use super::{executions, has_ended, pid_in, text, wait_for_state, wait_until_alone};
-use crate::common::{Agent, DEADLINE, alive, send, wait_until};
+use crate::common::{Agent, DEADLINE, alive, isolated, send, wait_until};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const WITNESS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/testdata/witness.sh");
 pub(super) const CASES: [&str; 9] =
@@ -27,7 +26,7 @@ fn start(agent: &Agent, case: &str, keys: &Value) -> PathBuf {
 }
 
 pub(super) fn is_gone(dir: &Path) -> bool {
-    let free = Command::new("flock").arg("-n").arg(dir.join("lock")).arg("true").status();
+    let free = isolated("flock").arg("-n").arg(dir.join("lock")).arg("true").status();
     free.expect("flock(1) is installed").success()
 }
 
@@ -228,7 +227,7 @@ fn the_memory_of_a_whole_run_is_limited_and_other_limits_of_it_are_refused() {
 #[test]
 fn the_memory_of_a_process_counts_after_its_first_thread_has_ended() {
     let agent = Agent::start();
-    let mut cc = Command::new("cc");
+    let mut cc = isolated("cc");
     let program = agent.home().join("threads");
     cc.args([
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/processes/threads.c"),

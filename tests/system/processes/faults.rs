@@ -2,18 +2,17 @@
 
 use super::text;
 use super::users::{PASSWD, POLICY, output_as, run_as, start, start_with};
-use crate::common::{Agent, DEADLINE, as_user, wait_until};
+use crate::common::{Agent, DEADLINE, as_user, isolated, wait_until};
 use bellwether_needs::is_root;
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 /// Runs the program, and returns its exit code and standard error.
 fn bellwether(args: &[&str], path: &Path) -> (Option<i32>, String) {
-    let ended = Command::new(env!("CARGO_BIN_EXE_bellwether")).args(args).arg(path).output();
+    let ended = isolated(env!("CARGO_BIN_EXE_bellwether")).args(args).arg(path).output();
     let ended = ended.expect("it runs");
     (ended.status.code(), String::from_utf8_lossy(&ended.stderr).into_owned())
 }
@@ -60,14 +59,14 @@ fn notified_as(agent: &Agent) -> String {
 
 /// Adds the name service of `directory.c`, with these entries hanging.
 fn add_name_service(home: &Path, hanging: &[&str]) {
-    let mut cc = Command::new("cc");
+    let mut cc = isolated("cc");
     cc.args(["-shared", "-fPIC", "-o"]).arg(home.join("libnss_test.so.2"));
     cc.arg(format!("-DDIRECTORY=\"{}\"", home.display()));
     cc.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/processes/directory.c"));
     assert!(cc.status().expect("a C compiler").success());
     fs::write(home.join("nsswitch"), "passwd: files test\ngroup: files test\n").expect("written");
     for name in hanging {
-        assert!(Command::new("mkfifo").arg(home.join(name)).status().expect("it runs").success());
+        assert!(isolated("mkfifo").arg(home.join(name)).status().expect("it runs").success());
     }
 }
 

@@ -4,12 +4,11 @@ use super::upgrades::install;
 use super::users::{POLICY, run_as, start_with};
 use super::{run_to_end, text};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, DEADLINE, NOBODY, alive, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, alive, isolated, send, wait_until};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// A directory of root, such as `/etc/logrotate.d`, with a directory `spool` in it.
 struct Victim(PathBuf);
@@ -58,7 +57,7 @@ fn print_much(agent: &Agent) {
 }
 
 fn reload_launcher(home: &Path) -> String {
-    let mut reload = Command::new(home.join("bellwether-launcher"));
+    let mut reload = isolated(home.join("bellwether-launcher"));
     let done = reload.args(["reload", "--data-dir"]).arg(home.join("data")).output();
     String::from_utf8_lossy(&done.expect("it runs").stderr).into()
 }

@@ -1,12 +1,11 @@
 //! Users with the socket role `own`, who follow the manual.
 
 use super::users::{GROUP, start};
-use crate::common::{Client, Connection, DEADLINE, as_user, program, wait_until};
+use crate::common::{Client, Connection, DEADLINE, as_user, isolated, program, wait_until};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
 
 const MANUAL: &str = include_str!("../../../docs/security.md");
 const ALICE: u32 = 6_002;
@@ -22,8 +21,8 @@ fn users_manage_their_own_jobs_which_run_as_themselves() {
     let args = ["--socket", &socket, "--socket-role", "group:tape own"];
     let Some((home, agent)) = start(&args) else { return };
     let shell = |uid: u32, script: &str| {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", script]).uid(uid).gid(USERS).current_dir(shared.path()).env_clear();
+        let mut shell = isolated("/bin/sh");
+        shell.args(["-ec", script]).uid(uid).gid(USERS).current_dir(shared.path());
         shell.env("PATH", format!("{}:/usr/bin:/bin", home.path().display()));
         let done = shell.env("BELLWETHER_ADDR", &socket).output().expect("the shell runs");
         (
@@ -89,8 +88,8 @@ fn a_process_loses_the_role_of_a_group_that_its_user_has_left() {
     let set_members = |members: &str| {
         let groups = format!("{GROUP}team:x:7000:{members}\n");
         fs::write(home.path().join("group"), groups).expect("it is ours");
-        let mut reload = Command::new(program());
-        reload.args(["reload", "--data-dir"]).arg(agent.data_dir()).env_clear();
+        let mut reload = isolated(program());
+        reload.args(["reload", "--data-dir"]).arg(agent.data_dir());
         assert!(reload.output().expect("it runs").status.success());
     };
     let client = Client::Unix(socket.clone());

@@ -5,13 +5,12 @@ use super::requests::serve;
 use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{output_as, start, start_with};
 use super::{text, wait_for_state};
-use crate::common::{Agent, NOBODY, copy_program, send, write_program};
+use crate::common::{Agent, NOBODY, copy_program, isolated, send, write_program};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
 
 const LAUNCHER: &str = "bellwether-launcher";
@@ -114,7 +113,7 @@ fn the_separate_launcher_reloads_itself_and_reports_errors() {
     let Some((home, agent)) = start(&[]) else { return };
     let program = home.path().join(LAUNCHER);
     let check = |dir: &Path, code: i32, wanted: &str| {
-        let output = Command::new(&program).args(["reload", "--data-dir"]).arg(dir).output();
+        let output = isolated(&program).args(["reload", "--data-dir"]).arg(dir).output();
         let output = output.expect("it runs");
         let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
         assert!(output.status.code() == Some(code) && said.contains(wanted), "{wanted}: {said}");

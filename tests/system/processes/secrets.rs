@@ -5,13 +5,13 @@ use super::requests::serve;
 use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{self, POLICY, run_as};
 use super::{run_to_end, text, wait_for_state};
-use crate::common::{Agent, DEADLINE, NOBODY, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, isolated, send, wait_until};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use tempfile::TempDir;
 
 const VALUE: &str = "hunter2-Zq8vXw";
@@ -295,7 +295,7 @@ fn follow(agent: &Agent, script: &str) -> String {
     let socket = agent.data_dir().join("api.sock");
     let program = env!("CARGO_BIN_EXE_bellwether");
     let script = format!("bellwether() {{ {program} \"$@\"; }}\nexec 2>&1\n{script}");
-    let mut shell = Command::new("sh");
+    let mut shell = isolated("sh");
     shell.args(["-ec", &script]).env("BELLWETHER_ADDR", socket);
     let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a shell");
     writeln!(shell.stdin.take().expect("a pipe"), "{VALUE}").expect("there is room");

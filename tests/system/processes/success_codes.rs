@@ -1,10 +1,9 @@
 //! The exit codes that a job counts as a success.
 
 use super::{executions, text, wait_for_state, wait_until_alone};
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 use serde_json::{Value, json};
 use std::fs;
-use std::process::Command;
 
 #[test]
 fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_of_run() {
@@ -26,7 +25,7 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
         agent
             .post("/v1/jobs", json!({"name": child, "parent_job": name, "command": "true"}))
             .expect(201);
-        let mut run = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut run = isolated(env!("CARGO_BIN_EXE_bellwether"));
         run.args(["run", "-f", name]).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let run = run.output().expect("it runs");
         assert_eq!(run.status.code(), Some(own_code), "{name}: {run:?}");

@@ -2,7 +2,7 @@
 
 use super::{executions, testify, text, wait_for_state, wait_until_alone};
 use crate::common::{
-    Agent, DEADLINE, Pid, alive, copy_program, pass, send, wait_until, write_program,
+    Agent, DEADLINE, Pid, alive, copy_program, isolated, pass, send, wait_until, write_program,
 };
 use bellwether_needs::{Need, has};
 use serde_json::json;
@@ -12,7 +12,6 @@ use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -54,7 +53,7 @@ pub(crate) fn wait_for_program(pid: Pid, program: &Path) {
 
 /// Makes a pipe with a name, from which processes read a line when they are to continue.
 pub(crate) fn make_pipe(path: &Path) {
-    let made = Command::new("mkfifo").arg(path).status();
+    let made = isolated("mkfifo").arg(path).status();
     assert!(made.expect("mkfifo is there").success());
 }
 
@@ -137,7 +136,7 @@ fn a_hundred_runs_go_on_while_their_launcher_is_upgraded() {
         (log.matches("the launcher is upgraded").count() > 5).then_some(())
     });
     wait_for_program(launcher, &program);
-    let mut second = Command::new(&program);
+    let mut second = isolated(&program);
     let second = second.arg("launcher").arg("--data-dir").arg(agent.data_dir()).output();
     let said = String::from_utf8_lossy(&second.expect("it runs").stderr).into_owned();
     assert!(said.contains("another launcher serves this directory"), "{said}");

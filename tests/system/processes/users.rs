@@ -5,7 +5,7 @@ use super::demands::run_with;
 use super::upgrades::{install, wait_for_program};
 use super::{run_to_end, text};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, isolated, send, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
@@ -440,7 +440,7 @@ fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
         fs::write(&file, policy).expect("written");
         fs::set_permissions(&file, Permissions::from_mode(mode)).expect("it is ours");
         chown(&file, Some(owner), None).expect("root gives it away");
-        let mut launcher = std::process::Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut launcher = isolated(env!("CARGO_BIN_EXE_bellwether"));
         launcher.arg("launcher").arg("--data-dir").arg(home.path().join("data"));
         launcher.env("NOTIFY_SOCKET", home.path().join("notify"));
         let ended = launcher.arg("--policy").arg(path).output().expect("it runs");

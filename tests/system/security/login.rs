@@ -1,11 +1,10 @@
 //! The person behind sudo.
 
-use crate::common::{Agent, DEADLINE, copy_program, program, wait_until};
+use crate::common::{Agent, DEADLINE, copy_program, isolated, program, wait_until};
 use bellwether_needs::{Need, has, skip};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 /// Each host has the user `daemon` with this ID.
 const DAEMON: u32 = 1;
@@ -30,8 +29,8 @@ fn a_change_names_the_user_who_has_logged_in_unless_a_person_could_have_forged_t
             "printf {login} >/proc/self/loginuid; \
              exec setpriv --reuid {uid} --regid {uid} --clear-groups ./bellwether {words}"
         );
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", &script]).current_dir(shared.path()).env_clear();
+        let mut shell = isolated("/bin/sh");
+        shell.args(["-ec", &script]).current_dir(shared.path());
         shell.env("PATH", "/usr/bin:/bin").env("BELLWETHER_ADDR", &socket);
         let done = shell.output().expect("the shell runs");
         assert!(done.status.success(), "{words}: {done:?}");

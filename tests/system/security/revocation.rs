@@ -2,13 +2,14 @@
 
 use super::tokens::{TokenFile, ask};
 use super::{Route, jobs, routes, with_job};
-use crate::common::{Agent, Connection, DEADLINE, Net, leader_of, make_key, program, wait_until};
+use crate::common::{
+    Agent, Connection, DEADLINE, Net, isolated, leader_of, make_key, program, wait_until,
+};
 use bellwether::api::{Role, token_line};
 use bellwether::cron::civil::format_utc;
 use bellwether::sys::clock;
 use bellwether::time::Wall;
 use serde_json::json;
-use std::process::Command;
 
 const TOKEN: &str = "bw_late";
 const JOB: &str = r#"{"name":"quiet","schedule":"@manually","command":"late"}"#;
@@ -20,8 +21,8 @@ fn line(role: Role, limits: &str) -> String {
 /// Gives the agent a new token file, and returns when that is in force.
 fn reload(agent: &Agent, file: &TokenFile, lines: &str) {
     file.write(lines);
-    let mut reload = Command::new(program());
-    reload.args(["reload", "--data-dir"]).arg(agent.data_dir()).env_clear();
+    let mut reload = isolated(program());
+    reload.args(["reload", "--data-dir"]).arg(agent.data_dir());
     let done = reload.output().expect("the program runs");
     assert!(done.status.success(), "{done:?}");
 }

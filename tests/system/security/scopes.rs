@@ -1,9 +1,8 @@
 //! The recipes of the manual for tokens that are limited, in a cluster.
 
 use super::tokens::{TokenFile, ask};
-use crate::common::{Agent, DEADLINE, Net, leader_of, program, wait_until};
+use crate::common::{Agent, DEADLINE, Net, isolated, leader_of, program, wait_until};
 use serde_json::json;
-use std::process::Command;
 
 const MANUAL: &str = include_str!("../../../docs/security.md");
 
@@ -12,7 +11,7 @@ fn follow_manual(name: &str, file: &TokenFile) -> String {
     let start = format!("bellwether keygen token {name} ");
     let line = MANUAL.lines().find(|line| line.starts_with(&start)).expect("the manual has it");
     let line = line.replace("/etc/bellwether/tokens", file.path().to_str().expect("a path"));
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = isolated("/bin/sh");
     let made = shell.args(["-c", &line]).env("PATH", program().parent().expect("a directory"));
     let made = made.output().expect("the shell runs");
     assert!(made.status.success(), "{line}: {made:?}");

@@ -1,12 +1,12 @@
 //! Clients with a token, over TCP.
 
 use super::{ROLES, jobs, may, routes, with_job};
-use crate::common::{Agent, Builder, Client, Reply};
+use crate::common::{Agent, Builder, Client, Reply, isolated};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use tempfile::TempDir;
 
 /// A token, and the line for the agent's file.
@@ -26,8 +26,8 @@ pub(crate) fn make(name: &str, role: &str) -> Made {
 }
 
 pub(super) fn bellwether(args: &[&str], env: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    command.args(args).env_clear().envs(env.iter().copied()).output().expect("the program runs")
+    let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
+    command.args(args).envs(env.iter().copied()).output().expect("the program runs")
 }
 
 /// A token file that only its owner can read, with these lines.
@@ -55,7 +55,7 @@ impl TokenFile {
     }
 }
 
-fn write_private(path: &Path, text: &str) {
+pub(crate) fn write_private(path: &Path, text: &str) {
     fs::write(path, text).expect("it is ours");
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("it is ours");
 }
@@ -130,7 +130,7 @@ fn the_journal_says_who_has_changed_something_and_from_where() {
     let dump = String::from_utf8(dump.stdout).expect("text");
     // SAFETY: geteuid takes nothing and cannot fail.
     let uid = unsafe { libc::geteuid() };
-    let user = Command::new("id").arg("-un").output().expect("id runs").stdout;
+    let user = isolated("id").arg("-un").output().expect("id runs").stdout;
     let user = format!("uid {uid} ({})", String::from_utf8_lossy(&user).trim());
     for (name, who) in [
         ("a", "ann from 127.0.0.1".to_owned()),

@@ -1,7 +1,7 @@
 //! `agent --check`, and `check-config` for the services. A script takes the place of systemd;
 //! `make vm-test` uses the real one.
 
-use crate::common::{Agent, NOBODY, as_user, copy_program, program, write_program};
+use crate::common::{Agent, NOBODY, as_user, copy_program, isolated, program, write_program};
 use bellwether_needs::{Need, has};
 use std::fs::{self, Permissions};
 use std::net::TcpListener;
@@ -33,7 +33,7 @@ const HOST: &str = r#"set -e; umask 022
 mount -t tmpfs -o mode=755 run /run
 mkdir -p /run/systemd/system /run/etc /run/work /run/host /run/data
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc
-mkdir -p /etc/bellwether
+rm -rf /etc/bellwether /etc/dkron; mkdir /etc/bellwether
 cp systemctl /run/host; program=$PWD/bellwether; cd /run/host; PATH=$PWD:$PATH
 conf=/etc/bellwether/bellwether.conf agent=bellwether.service launcher=bellwether-launcher.service
 chown nobody /run/data
@@ -59,9 +59,9 @@ fn check(command: &mut Command, code: i32, wanted: &str) {
 }
 
 fn agent_check(data_dir: &Path, flags: &str) -> Command {
-    let mut command = Command::new(program());
+    let mut command = isolated(program());
     command.args(["agent", "--check", "--data-dir"]).arg(data_dir).args(flags.split(' '));
-    command.env_clear().current_dir(data_dir.parent().unwrap());
+    command.current_dir(data_dir.parent().unwrap());
     command
 }
 
@@ -144,7 +144,8 @@ fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
         ("rmdir /run/systemd/system", 0, "addresses of the service: systemd does not run"),
     ] {
         // In a network of its own, no setting of the host opens the low ports.
-        let mut host = Command::new("unshare");
+        let mut host = isolated("unshare");
+        host.env_remove("LD_PRELOAD");
         host.args(["--mount", "--net", "sh", "-c", &format!("ip link set lo up\n{HOST}")]);
         check(host.args(["host", change]).current_dir(home.path()), code, wanted);
     }

@@ -1,26 +1,59 @@
 //! A host whose cron has been removed. `make vm-test` removes a real one.
 
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
 use bellwether_needs::{Need, has};
 
-use crate::common::{Agent, DEADLINE, program, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, program, wait_until};
 
 const LINE: &str = "25 6 * * * root run-parts /etc/cron.daily";
 
 /// An agent on a host that has no cron, and only the files that `script` writes. Its `cron-dir` is
-/// `/etc/ours`, where an empty file always causes a standing problem.
+/// `/etc/ours`, where an empty file always causes a standing problem. The library that would hide
+/// these files is not loaded; `$LIBRARY` names it.
 fn without_cron(script: &str) -> Agent {
     let script = format!(
         "umask 022; mount -t tmpfs run /run; mount -t tmpfs spool /var/spool; mkdir /run/u /run/w
          mount -t overlay -o lowerdir=/etc,upperdir=/run/u,workdir=/run/w etc /etc
-         rm -rf /etc/crontab /etc/cron.d; mkdir /etc/cron.d /etc/ours; : >/etc/ours/empty
+         (cd /etc; rm -rf bellwether crontab cron.d environment pam.d/cron security/limits.d)
+         mkdir /etc/cron.d /etc/ours; : >/etc/ours/empty
          line=\"{LINE}\"; {script}; exec \"$@\""
     );
-    let agent = Agent::builder().through(&format!("exec unshare -m sh -ec '{script}' sh \"$@\""));
-    agent.flag("--cron-dir", "/etc/ours").start()
+    let through = format!(
+        "export LIBRARY=$LD_PRELOAD; unset LD_PRELOAD; exec unshare -m sh -ec '{script}' sh \"$@\""
+    );
+    Agent::builder().through(&through).flag("--cron-dir", "/etc/ours").start()
+}
+
+/// The standing problems of an agent of [`without_cron`].
+fn problems_of(agent: &Agent) -> String {
+    wait_until(DEADLINE, "the node has reported", || {
+        let problems = agent.get("/v1/summary").json()["standing_problems"].to_string();
+        problems.contains("/etc/ours/empty").then_some(problems)
+    })
+}
+
+#[test]
+fn the_harness_hides_a_stopped_cron_and_the_settings_of_the_host_from_an_agent() {
+    if !has(&[Need::Privileges, Need::TimeZones]) {
+        return;
+    }
+    let host = "echo \"$line\" >/etc/crontab; echo @yearly root true >/etc/ours/shop
+        echo TARGET=host >/etc/environment; ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime
+        mkdir /etc/bellwether; echo node-name = installed >/etc/bellwether/bellwether.conf";
+    for (last, is_seen) in [("true", true), ("export LD_PRELOAD=$LIBRARY", false)] {
+        let agent = without_cron(&format!("{host}; {last}"));
+        let job = wait_until(DEADLINE, "the job", || agent.get("/v1/jobs").json().get(0).cloned());
+        let name = job["name"].as_str().expect("a name");
+        let seen = [
+            problems_of(&agent).contains("/etc/crontab"),
+            job["env"]["TARGET"] == "host",
+            agent.get(&format!("/v1/jobs/{name}/next")).text().contains("+09:00"),
+            agent.get("/v1/").json()["agent"]["name"] == "installed",
+        ];
+        assert_eq!(seen, [is_seen; 4], "{last}");
+    }
 }
 
 #[test]
@@ -36,11 +69,7 @@ fn lines_that_run_nowhere_are_a_problem_only_beside_lines_of_our_own() {
         (format!("{system}; ln -s /etc/crontab /etc/ours"), false),
         (format!("echo \"$line\" >/etc/cron.d/package; {ours}"), false),
     ] {
-        let agent = without_cron(&script);
-        let problems = wait_until(DEADLINE, "the node has reported", || {
-            let problems = agent.get("/v1/summary").json()["standing_problems"].to_string();
-            problems.contains("/etc/ours/empty").then_some(problems)
-        });
+        let problems = problems_of(&without_cron(&script));
         assert_eq!(
             problems.contains("such as /etc/crontab:1"),
             is_reported,
@@ -61,8 +90,8 @@ fn the_comparison_names_the_lines_that_run_nowhere_and_none_that_runs_twice() {
     wait_until(DEADLINE, "the job of the copy", || agent.get("/v1/jobs").json().get(0).cloned());
     let no_programs = agent.home().join("empty");
     fs::create_dir(&no_programs).unwrap();
-    let mut check = Command::new("nsenter");
-    check.args(["-m", "-t", &agent.pid().to_string(), "env"]);
+    let mut check = isolated("nsenter");
+    check.env_remove("LD_PRELOAD").args(["-m", "-t", &agent.pid().to_string(), "env"]);
     check.arg(format!("PATH={}", no_programs.display())).arg(program());
     check.args(["migrate", "cron", "--all", "--check"]);
     let output = check.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap();
@@ -90,9 +119,9 @@ fn a_line_gets_the_new_variables_of_its_host_and_a_warning_about_its_limits() {
         |value: &str| (agent.get("/v1/jobs").json()[0]["env"]["TARGET"] == value).then_some(());
     wait_until(DEADLINE, "the job of the line", || has_target("old"));
     let script = "echo TARGET=new >/etc/environment; \"$0\" job check /etc/ours/shop";
-    let mut change = Command::new("nsenter");
+    let mut change = isolated("nsenter");
     change.args(["-m", "-t", &agent.pid().to_string(), "sh", "-c", script]).arg(program());
-    let output = change.output().unwrap();
+    let output = change.env_remove("LD_PRELOAD").output().unwrap();
     let warnings = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && warnings.contains("limits.conf sets nofile"), "{output:?}");
     // The files are examined once a minute.

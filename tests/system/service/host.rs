@@ -1,12 +1,11 @@
 //! The agent on a host that gets another name or another time zone.
 
-use crate::common::{Agent, Builder, DEADLINE, Net, program, wait_until};
+use crate::common::{Agent, Builder, DEADLINE, Net, isolated, program, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
 
 /// An agent on a host whose name is in the file `name`.
 fn on_host(name: &Path) -> Builder {
@@ -71,7 +70,7 @@ fn a_worker_keeps_its_name_until_it_is_reset() {
     check_name(&mut worker, &file, "db1", "first");
     run_on(&servers[0], "first");
     worker.stop();
-    let mut reset = Command::new(program());
+    let mut reset = isolated(program());
     reset.args(["reset", "--yes"]).arg(worker.data_dir()).env("BELLWETHER_ADDR", "/nowhere");
     assert!(reset.output().unwrap().status.success());
     worker.relaunch();
@@ -91,7 +90,7 @@ fn a_reload_gives_new_jobs_the_new_zone_of_the_host() {
         symlink(Path::new("/usr/share/zoneinfo").join(zone), &link).unwrap();
     };
     let run = |agent: &Agent, line: &str| {
-        let mut command = Command::new(program());
+        let mut command = isolated(program());
         command.args(line.split(' ')).current_dir(agent.data_dir());
         command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap()
     };

@@ -2,12 +2,11 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::process::Command;
 
 use serde_json::json;
 
 use crate::callbacks::receiver::{OK, Receiver};
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, wait_until};
 
 /// Each daemon fails to start, because its data directory would be inside a regular file.
 #[test]
@@ -23,9 +22,9 @@ fn lines_have_a_priority_only_if_standard_error_is_the_journal() {
         let path = dir.path().join("log");
         let log = File::create(&path).unwrap();
         let stream = fs::metadata(if is_journal { &path } else { dir.path() }).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        let mut command = isolated(env!("CARGO_BIN_EXE_bellwether"));
         command.args(args.split(' ')).arg("--data-dir").arg(path.join("data")).stderr(log);
-        command.env_clear().env("JOURNAL_STREAM", format!("{}:{}", stream.dev(), stream.ino()));
+        command.env("JOURNAL_STREAM", format!("{}:{}", stream.dev(), stream.ino()));
         assert!(!command.status().unwrap().success());
         let text = fs::read_to_string(&path).unwrap();
         let line = text.lines().find(|line| line.contains("cannot start"));
@@ -152,7 +151,7 @@ fn the_rule_for_logcheck_hides_a_success_and_no_failure() {
     let log = agent.home().join("syslog");
     fs::write(&log, lines).unwrap();
     let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/logcheck");
-    let reported = Command::new("grep").args(["-Evf", rules]).arg(log).output().unwrap().stdout;
+    let reported = isolated("grep").args(["-Evf", rules]).arg(log).output().unwrap().stdout;
     let reported = String::from_utf8(reported).unwrap();
     assert_eq!(Vec::from_iter(reported.lines().map(|it| it.contains("run failed"))), [true; 2]);
 }

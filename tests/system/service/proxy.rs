@@ -1,6 +1,6 @@
 //! The agent behind a real nginx that has the lines from the manual.
 
-use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, wait_until};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, isolated, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
@@ -47,7 +47,7 @@ impl Nginx {
         let file = home.join("nginx.conf");
         let socket = home.join("nginx.sock");
         fs::write(&file, settings).unwrap();
-        let mut command = Command::new("nginx");
+        let mut command = isolated("nginx");
         command.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin");
         if let Some(uid) = uid {
             command.uid(uid).gid(uid);
@@ -59,7 +59,7 @@ impl Nginx {
     }
 
     fn curl(&self, path: &str) -> Command {
-        let mut curl = Command::new("curl");
+        let mut curl = isolated("curl");
         curl.args(["-q", "--fail-with-body", "-sSN", "--noproxy", "*", "--max-time"]);
         curl.arg(DEADLINE.as_secs().to_string()).arg("--unix-socket").arg(&self.socket);
         curl.args(["-H", &format!("Origin: http://{HOST}"), &format!("{}{path}", self.base)]);

@@ -3,14 +3,14 @@
 
 use super::work::{self, Job, Outcome, PERIOD_S, Work, outcome, problems, second_of, time_of};
 use crate::common::commands::row_of;
-use crate::common::{Agent, DEADLINE, pass, program, wait_until};
+use crate::common::{Agent, DEADLINE, isolated, pass, program, wait_until};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 /// The most due times that one `rerun --since` starts.
@@ -128,8 +128,8 @@ impl Commands {
 impl User<'_> {
     fn run(&self, line: &[&str]) -> Output {
         let server = &self.servers[self.turn.replace(self.turn.get() + 1) % self.servers.len()];
-        let mut command = Command::new(program());
-        command.args(line).env_clear().stdin(Stdio::null()).env("TZ", "UTC");
+        let mut command = isolated(program());
+        command.args(line).stdin(Stdio::null()).env("TZ", "UTC");
         command.env("BELLWETHER_ADDR", server.data_dir().join("api.sock"));
         command.output().expect("the program can be started")
     }

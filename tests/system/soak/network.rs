@@ -5,9 +5,9 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use crate::common::OPEN_HOME_OF_ROOT;
+use crate::common::{OPEN_HOME_OF_ROOT, isolated};
 
 /// The namespaces of the nodes, and the one with the bridges.
 pub(crate) struct Network {
@@ -76,7 +76,7 @@ struct Namespace {
 impl Namespace {
     /// `unshare` is a command that executes its arguments in a new namespace.
     fn new(unshare: &str) -> Result<Self, String> {
-        let mut shell = Command::new("sh");
+        let mut shell = isolated("sh");
         shell.args(["-c", &format!("exec {unshare} sh -c 'echo entered; exec cat'")]);
         let holder = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut namespace = Self { holder: holder.map_err(|error| format!("sh: {error}"))? };
@@ -95,7 +95,7 @@ impl Namespace {
 
     fn run(&self, script: &str) -> Result<(), String> {
         let line = format!(r#"PATH=$PATH:/usr/sbin:/sbin exec {} sh -ec "$0""#, self.enter());
-        match Command::new("sh").args(["-c", &line, script]).output() {
+        match isolated("sh").args(["-c", &line, script]).output() {
             Ok(done) if done.status.success() => Ok(()),
             Ok(done) => Err(format!("{script}: {}", String::from_utf8_lossy(&done.stderr))),
             Err(error) => Err(format!("sh: {error}")),

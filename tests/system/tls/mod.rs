@@ -14,7 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::common::{Agent, Builder, Certificate, LOCAL, free_address, program};
+use crate::common::{Agent, Builder, Certificate, LOCAL, free_address, isolated, program};
 use bellwether::api::{Role, token_line};
 use bellwether_needs::{Need, has};
 use tempfile::TempDir;
@@ -66,8 +66,8 @@ impl Site {
         let programs = program().with_file_name("");
         let path =
             format!("{}:{}:/usr/sbin", programs.display(), std::env::var("PATH").expect("set"));
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", script]).current_dir(self.path()).stdin(Stdio::null()).env_clear();
+        let mut shell = isolated("sh");
+        shell.args(["-ec", script]).current_dir(self.path()).stdin(Stdio::null());
         shell.env("PATH", path).env("HOME", self.path()).env("TOKEN", TOKEN);
         shell
     }

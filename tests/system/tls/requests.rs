@@ -1,7 +1,6 @@
 //! The requests of jobs to nginx, with the built-in client and with curl.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::Command;
 
 use bellwether_needs::{Need, has, unshare_mounts};
 
@@ -10,7 +9,7 @@ use crate::callbacks::process::{
     Caller, HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook,
 };
 use crate::callbacks::receiver::{OK, Receiver, redirect};
-use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, program, wait_until};
+use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, isolated, program, wait_until};
 
 /// nginx, which passes each request on to a receiver.
 pub(super) struct Front {
@@ -69,7 +68,7 @@ fn a_named_ca_is_the_only_ca() {
         (&[], &[("SSL_CERT_FILE", private), ("SSL_CERT_DIR", &system)], 0),
     ] {
         for sender in SENDERS.into_iter().chain(WITH_FALLBACK) {
-            let mut command = Command::new("/bin/sh");
+            let mut command = isolated("/bin/sh");
             command.args(["-c", &script, "sh"]).arg(program());
             let found = sender.send_through(command, &job(&front.url, keys), env).0;
             let wanted = (code, usize::from(code == 0));

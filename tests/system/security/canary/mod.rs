@@ -5,7 +5,9 @@ mod typos;
 
 use super::routes;
 use crate::common::server::read_request;
-use crate::common::{Agent, Builder, DEADLINE, Reply, program, wait_until, write_program};
+use crate::common::{
+    Agent, Builder, DEADLINE, Reply, isolated, program, wait_until, write_program,
+};
 use bellwether::api::{Role, token_line};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
@@ -15,7 +17,6 @@ use std::io::Write;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use tempfile::TempDir;
 use typos::mutations;
@@ -228,7 +229,7 @@ fn read_all(dir: &Path) -> String {
 
 /// The exit code of `bellwether ARGS`, and all that it prints.
 fn run(args: &[&str]) -> (Option<i32>, String) {
-    let done = Command::new(program()).args(args).env_clear().output().expect("it runs");
+    let done = isolated(program()).args(args).output().expect("it runs");
     (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
 }
 
