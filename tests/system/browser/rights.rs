@@ -5,12 +5,10 @@ use super::driver::{Browser, Tab};
 use super::sign_in::{sign_in, sign_out};
 use super::{TROUBLE, add_job, open};
 use crate::common::Agent;
+use crate::security::tokens::TokenFile;
 use bellwether::api::{Role, token_line};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use tempfile::TempDir;
 
 const SECRET: &str = "hunter2";
 const COMMAND: &str = "document.querySelector('[name=command]')";
@@ -18,24 +16,21 @@ const COMMAND: &str = "document.querySelector('[name=command]')";
 /// An agent with one token of Ann, and the job `shop-dump`, which has a secret.
 struct Site {
     agent: Agent,
-    home: TempDir,
+    tokens: TokenFile,
 }
 
 impl Site {
     fn start() -> Self {
-        let home = tempfile::tempdir().expect("a directory can be made");
-        let file = home.path().join("tokens");
-        fs::write(&file, token_line("ann", Role::Admin, "first").expect("a name")).expect("room");
-        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
-        let agent = Agent::builder().flag("--token-file", file.to_str().expect("a path")).start();
+        let tokens = TokenFile::new(&token_line("ann", Role::Admin, "first").expect("a name"));
+        let agent = tokens.agent().start();
         add_job(&agent, "shop-dump", json!({"command": "true", "env": {"PASSWORD": SECRET}}));
-        Self { agent, home }
+        Self { agent, tokens }
     }
 
     /// Replaces the token.
     fn grant(&mut self, token: &str, role: Role, limits: &str) {
         let line = token_line("ann", role, token).expect("a name");
-        fs::write(self.home.path().join("tokens"), format!("{line} {limits}\n")).expect("room");
+        self.tokens.write(&format!("{line} {limits}\n"));
         self.agent.signal(libc::SIGHUP);
     }
 

@@ -3,50 +3,34 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use bellwether::api::{Role, token_line};
-use tempfile::TempDir;
 
 use super::{check, command};
 use crate::common::Agent;
+use crate::security::tokens::{TokenFile, write_private};
 
 const TOKEN: &str = "bw_secret_of_ann";
 const PREFIX: &str = "bellwether: DEBUG [client] ";
 
-/// An agent that wants a token over TCP, and the directory with that token.
-struct Site {
-    agent: Agent,
-    home: TempDir,
+/// An agent that wants a token over TCP. Its home has that token.
+fn start() -> (Agent, TokenFile) {
+    let tokens = TokenFile::new(&token_line("ann", Role::Admin, TOKEN).expect("a name"));
+    let agent = tokens.agent().start();
+    write_private(&agent.home().join("token"), TOKEN);
+    (agent, tokens)
 }
 
-impl Site {
-    fn start() -> Self {
-        let home = tempfile::tempdir().expect("a directory can be made");
-        let tokens = home.path().join("tokens");
-        write_private(&tokens, &token_line("ann", Role::Admin, TOKEN).expect("a name"));
-        write_private(&home.path().join("token"), TOKEN);
-        let agent = Agent::builder().flag("--token-file", tokens.to_str().expect("UTF-8")).start();
-        Self { agent, home }
-    }
-
-    fn command(&self, line: &[&str]) -> Command {
-        let mut command = command(&self.agent, line);
-        command.env("BELLWETHER_ADDR", self.agent.address().to_string());
-        command.env("BELLWETHER_TOKEN_FILE", self.home.path().join("token"));
-        command
-    }
-
-    fn run(&self, line: &[&str]) -> Output {
-        self.command(line).output().expect("the program can be started")
-    }
+fn over_tcp(agent: &Agent, line: &[&str]) -> Command {
+    let mut command = command(agent, line);
+    command.env("BELLWETHER_ADDR", agent.address().to_string());
+    command.env("BELLWETHER_TOKEN_FILE", agent.home().join("token"));
+    command
 }
 
-fn write_private(path: &Path, text: &str) {
-    fs::write(path, text).expect("room");
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("it is ours");
+fn run(agent: &Agent, line: &[&str]) -> Output {
+    over_tcp(agent, line).output().expect("the program can be started")
 }
 
 /// The lines of `--verbose` without their prefix, and the other lines.
@@ -64,9 +48,9 @@ fn split(stderr: &[u8]) -> (String, String) {
 
 #[test]
 fn each_address_and_request_is_logged_and_no_secret() {
-    let site = Site::start();
-    let connected = format!("{}: connected\n", site.agent.address());
-    let file = site.home.path().join("jobs.conf");
+    let (agent, _tokens) = start();
+    let connected = format!("{}: connected\n", agent.address());
+    let file = agent.home().join("jobs.conf");
     fs::write(&file, "[b]\nschedule = @manually\ncommand = true secret\n").expect("room");
     let file = file.to_str().expect("UTF-8");
     for (line, wanted) in [
@@ -76,7 +60,7 @@ fn each_address_and_request_is_logged_and_no_secret() {
         (&["api", "/v1/jobs?q=secret"], "GET /v1/jobs: 200 after "),
         (&["api", "PATCH", "/v1/jobs/a", "-d", r#"{"note":"secret"}"#], "PATCH /v1/jobs/a: 201 "),
     ] {
-        let found = site.run(&[&line[..1], &["--verbose"], &line[1..]].concat());
+        let found = run(&agent, &[&line[..1], &["--verbose"], &line[1..]].concat());
         let (log, messages) = split(&found.stderr);
         assert!(log.starts_with(&connected) && log.contains(wanted), "{line:?}: {log}{messages}");
         assert_eq!(log.matches(&connected).count(), log.matches(" ms\n").count(), "{log}");
@@ -86,12 +70,12 @@ fn each_address_and_request_is_logged_and_no_secret() {
 
 #[test]
 fn the_output_the_messages_and_the_exit_code_stay_as_they_are() {
-    let site = Site::start();
-    check(&site.agent, &["add", "a", "@manually", "--", "true"], 0, &[], &[]);
+    let (agent, _tokens) = start();
+    check(&agent, &["add", "a", "@manually", "--", "true"], 0, &[], &[]);
     for line in [&["job", "export"][..], &["job", "show", "b"], &["job", "show", "a", "-o", "wide"]]
     {
-        let plain = site.run(line);
-        let verbose = site.run(&[line, &["--verbose"]].concat());
+        let plain = run(&agent, line);
+        let verbose = run(&agent, &[line, &["--verbose"]].concat());
         let (log, messages) = split(&verbose.stderr);
         assert!(log.contains("GET /v1/jobs"), "{line:?}: {log}");
         assert_eq!(messages, String::from_utf8_lossy(&plain.stderr), "{line:?}");
@@ -101,14 +85,14 @@ fn the_output_the_messages_and_the_exit_code_stay_as_they_are() {
 
 #[test]
 fn an_address_that_fails_is_logged_escaped_and_without_a_password() {
-    let site = Site::start();
-    let home = site.home.path().display();
-    let agent = site.agent.address();
+    let (agent, _tokens) = start();
+    let home = agent.home().display();
+    let listening = agent.address();
     for (address, wanted) in [
         (format!("{home}/a\x1b.sock"), format!("{home}/a\\x1b.sock: not there\n")),
-        (format!("http://ann:secret@{agent}"), "an invalid address: cannot be used\n".into()),
+        (format!("http://ann:secret@{listening}"), "an invalid address: cannot be used\n".into()),
     ] {
-        let found = site.run(&["jobs", "--verbose", "--addr", &address]);
+        let found = run(&agent, &["jobs", "--verbose", "--addr", &address]);
         let (log, messages) = split(&found.stderr);
         assert_eq!((found.status.code(), log), (Some(3), wanted), "{messages}");
         assert!(!messages.contains("secret"), "{messages}");
@@ -117,8 +101,8 @@ fn an_address_that_fails_is_logged_escaped_and_without_a_password() {
 
 #[test]
 fn the_requests_of_the_dashboard_are_logged_without_its_secret() {
-    let site = Site::start();
-    let mut ui = site.command(&["ui", "--verbose"]);
+    let (agent, _tokens) = start();
+    let mut ui = over_tcp(&agent, &["ui", "--verbose"]);
     let mut ui = ui.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
     let mut url = String::new();
     BufReader::new(ui.stdout.as_mut().expect("a pipe")).read_line(&mut url).expect("a line");
@@ -137,10 +121,10 @@ fn the_requests_of_the_dashboard_are_logged_without_its_secret() {
 
 #[test]
 fn a_log_that_cannot_be_written_does_not_end_the_command() {
-    let site = Site::start();
+    let (agent, _tokens) = start();
     let full = fs::File::options().write(true).open("/dev/full").expect("Linux has it");
-    let mut add = site.command(&["add", "--verbose", "a", "@manually", "--", "true"]);
+    let mut add = over_tcp(&agent, &["add", "--verbose", "a", "@manually", "--", "true"]);
     let found = add.stderr(full).output().expect("the program can be started");
     assert_eq!(found.status.code(), Some(0));
-    site.agent.unix().get("/v1/jobs/a").expect(200);
+    agent.unix().get("/v1/jobs/a").expect(200);
 }
