@@ -33,8 +33,8 @@ test-as-user:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/as-user.sh
 
 # Each is a row in tests/system/golden/baselines.rs. Only the newest runs beside this version.
-NEWEST_RELEASE = 841a7079
-RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 b76bd521 $(NEWEST_RELEASE)
+NEWEST_RELEASE = 8f731b79
+RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 b76bd521 841a7079 $(NEWEST_RELEASE)
 compat:
 	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" \
 		$(NEWEST_RELEASE) $(RELEASED)

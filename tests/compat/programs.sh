@@ -14,15 +14,19 @@ cache=${XDG_CACHE_HOME:-${HOME:-$dir}/.cache}/bellwether/released-$(uname -m)
 
 # The builds share their dependencies.
 build() {
-    mkdir -p "$cache"
     sh tests/compat/source.sh "$1" "$dir/source"
     # Otherwise Cargo takes a package below this directory for a member of our workspace.
     grep -qx '\[workspace]' "$dir/source/Cargo.toml" || printf '\n[workspace]\n' >>"$dir/source/Cargo.toml"
     RUSTFLAGS=-Copt-level=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 "$cargo" build --locked \
         --manifest-path "$dir/source/Cargo.toml" --target-dir "$dir/target"
+    # An agent uses bellwether-launcher only if it is beside a program with the usual name. The first
+    # releases have none.
+    mkdir -p "$cache/$1"
+    launcher=$dir/target/debug/bellwether-launcher
+    [ ! -e "$launcher" ] || mv "$launcher" "$cache/$1"
     # An interrupted copy must not look like a program.
-    mv "$dir/target/debug/bellwether" "$cache/partial-$$"
-    mv "$cache/partial-$$" "$cache/bellwether-$1"
+    mv "$dir/target/debug/bellwether" "$cache/$1/partial-$$"
+    mv "$cache/$1/partial-$$" "$cache/$1/bellwether"
 }
 
 logs=$(mktemp -d)
@@ -40,7 +44,7 @@ run() {
 }
 
 for commit; do
-    program=$cache/bellwether-$commit
+    program=$cache/$commit/bellwether
     [ -x "$program" ] || build "$commit"
     echo "compat: $commit"
     export GOLDEN_BASELINE="$commit"

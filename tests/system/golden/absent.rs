@@ -1,12 +1,13 @@
 //! The recorded clusters, upgraded as a whole while one server is absent.
 
-use super::baselines::{Baseline, EIGHTH, selected};
+use super::baselines::{Baseline, EIGHTH, NINTH, selected};
 use super::cluster::{NODES, launch, make_leader};
 use super::compare::check;
 use super::directory::{copy, journal};
 use super::program;
 use crate::callbacks::recipe::Reminder;
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
+use bellwether::store::SCHEMA_MIN;
 use bellwether_needs::{Need, has};
 use jiff::Timestamp;
 use serde_json::json;
@@ -25,6 +26,14 @@ fn each_record_of_a_cluster_with_an_unregistered_founder_says_what_it_said() {
     assert_eq!(records[2], "");
 }
 
+/// The third founder was killed before the first election, so the leader has registered it with the
+/// schema 13.
+#[test]
+fn each_record_of_a_cluster_with_a_silent_founder_says_what_it_said() {
+    let dir = copy(&NINTH, FOUNDERS[0]);
+    check(&NINTH, "unregistered.records", &journal(&["dump", "--secrets"], dir.path()));
+}
+
 /// The absent server has led, and has records that the others lack.
 #[test]
 fn an_upgraded_cluster_does_not_wait_for_an_absent_server() {
@@ -32,17 +41,19 @@ fn an_upgraded_cluster_does_not_wait_for_an_absent_server() {
         return;
     }
     for baseline in selected() {
-        check_without(baseline, &NODES, 1);
+        check_without(baseline, &NODES, 1, baseline.schema.max(SCHEMA_MIN));
     }
 }
 
 #[test]
 fn an_upgraded_cluster_does_not_wait_for_a_founder_that_has_never_registered() {
-    check_without(&EIGHTH, &FOUNDERS, 3);
+    check_without(&EIGHTH, &FOUNDERS, 3, SCHEMA_MIN);
+    check_without(&NINTH, &FOUNDERS, 3, SCHEMA_MIN);
 }
 
 /// Starts the nodes of the recorded directories `names`, and that with the number `absent` last.
-fn check_without(baseline: &Baseline, names: &[&str], absent: usize) {
+/// Without it, the cluster must get this `schema`.
+fn check_without(baseline: &Baseline, names: &[&str], absent: usize, schema: u16) {
     eprintln!("{} without {}", baseline.commit, names[absent - 1]);
     let dirs = Vec::from_iter(names.iter().map(|name| copy(baseline, name)));
     let home = tempfile::tempdir().expect("a directory");
@@ -56,9 +67,9 @@ fn check_without(baseline: &Baseline, names: &[&str], absent: usize) {
     agents.iter_mut().for_each(Agent::wait_until_ready_again);
 
     let server = &agents[0];
-    let members = wait_until(DEADLINE, "the cluster has the schema 13", || {
+    let members = wait_until(DEADLINE, &format!("the cluster has the schema {schema}"), || {
         let members = server.get("/v1/members").expect(200).json();
-        (members[0]["ProtocolCur"] == 13).then_some(members)
+        (members[0]["ProtocolCur"] == schema).then_some(members)
     });
     // Old data does not say which callbacks were sent up to the second of its upgrade.
     let reminder = Reminder::new("reminder", 1, 0);

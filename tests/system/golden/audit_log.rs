@@ -1,6 +1,6 @@
 //! The files of the audit log that the released versions wrote.
 
-use super::baselines::{Baseline, EIGHTH, FIFTH, FOURTH, SEVENTH, SIXTH, THIRD};
+use super::baselines::{Baseline, EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, THIRD};
 use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
@@ -44,6 +44,7 @@ fn the_chains_have_the_head_that_they_had_and_go_on_from_it() {
     check_head(&SIXTH, ["changes", "runs", "node"]);
     check_head(&SEVENTH, ["changes", "runs", "node"]);
     check_head(&EIGHTH, ["changes", "runs", "node"]);
+    check_head(&NINTH, ["changes", "runs", "node"]);
 }
 
 fn check_head(baseline: &Baseline, logs: [&str; 3]) {
@@ -70,6 +71,7 @@ fn the_records_give_the_same_lines_again() {
     check_lines(&SIXTH);
     check_lines(&SEVENTH);
     check_lines(&EIGHTH);
+    check_lines(&NINTH);
 }
 
 fn check_lines(baseline: &Baseline) {

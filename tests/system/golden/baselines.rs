@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Baseline {
     /// The commit, which also names the directory with the recorded data.
     pub(crate) commit: &'static str,
+    /// Its newest record schema.
+    pub(crate) schema: u16,
     /// Rewrites the body of a response of this version to what the released one gave.
     pub(crate) rewrite_body: fn(String) -> String,
     /// The same for the reason of a run.
@@ -19,28 +21,24 @@ pub(crate) struct Baseline {
     pub(crate) flags: &'static [&'static str],
     /// Further paths that are requested from the single node.
     pub(crate) paths: &'static [&'static str],
-    /// Whether the outcomes of its due times are recorded, with their explanations.
-    pub(crate) has_outcomes: bool,
-    /// Whether it has record schema 11, with incidents.
-    pub(crate) has_incidents: bool,
 }
 
-/// Record schema 1 and launcher protocol 1.
+/// Launcher protocol 1.
 pub(crate) const FIRST: Baseline = Baseline {
     commit: "8a78954",
+    schema: 1,
     rewrite_body: first_release::rewrite_body,
     rewrite_reason: first_release::rewrite_reason,
     rewrite_dkron: &first_release::AS_SENT,
     stopped: &["single"],
     flags: &[],
     paths: &[],
-    has_outcomes: false,
-    has_incidents: false,
 };
 
-/// Record schema 5 and launcher protocol 3.
+/// Launcher protocol 3.
 pub(crate) const SECOND: Baseline = Baseline {
     commit: "035225a",
+    schema: 5,
     // The reason of a failed HTTP request began with the exit code of curl.
     rewrite_body: |body| {
         // `why` advised to enable a job that was enabled again.
@@ -64,13 +62,12 @@ pub(crate) const SECOND: Baseline = Baseline {
         "/v1/jobs/deleted/why?at=2026-01-04T00:00:00Z",
         "/v1/jobs/revised/why?at=2026-01-03T18:37:13Z",
     ],
-    has_outcomes: false,
-    has_incidents: false,
 };
 
-/// Version 0.2.0: record schema 8, launcher protocol 5, and the audit log.
+/// Version 0.2.0: launcher protocol 5, and the audit log.
 pub(crate) const THIRD: Baseline = Baseline {
     commit: "24e6d28",
+    schema: 8,
     // The job `rerun` has failed twice. The rerun of the older due time made it a success.
     rewrite_body: |body| {
         let Some(at) = body.find(r#""id":"rerun""#) else { return body };
@@ -107,13 +104,12 @@ pub(crate) const THIRD: Baseline = Baseline {
         "/v1/metadata",
         "/v1/suspensions",
     ],
-    has_outcomes: false,
-    has_incidents: false,
 };
 
-/// Version 0.3.0: record schema 9 and launcher protocol 6.
+/// Version 0.3.0: launcher protocol 6.
 pub(crate) const FOURTH: Baseline = Baseline {
     commit: "343e8b73",
+    schema: 9,
     rewrite_body: |body| body,
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
@@ -129,13 +125,12 @@ pub(crate) const FOURTH: Baseline = Baseline {
         "/v1/jobs/recreated/versions",
         "/v1/suspensions",
     ],
-    has_outcomes: true,
-    has_incidents: false,
 };
 
-/// Version 0.4.0: record schema 10 and launcher protocol 7.
+/// Version 0.4.0: launcher protocol 7.
 pub(crate) const FIFTH: Baseline = Baseline {
     commit: "f2510e77",
+    schema: 10,
     rewrite_body: |body| body,
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
@@ -151,13 +146,12 @@ pub(crate) const FIFTH: Baseline = Baseline {
         "/v1/summary",
         "/v1/suspensions",
     ],
-    has_outcomes: true,
-    has_incidents: false,
 };
 
-/// Version 0.5.0: record schema 11 and launcher protocol 7.
+/// Version 0.5.0: launcher protocol 7.
 pub(crate) const SIXTH: Baseline = Baseline {
     commit: "4e9bcdd8",
+    schema: 11,
     rewrite_body: |body| body,
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
@@ -171,15 +165,14 @@ pub(crate) const SIXTH: Baseline = Baseline {
         "/v1/jobs/once-early/versions",
         "/v1/suspensions",
     ],
-    has_outcomes: true,
-    has_incidents: true,
 };
 
-/// Version 0.6.0: record schema 12 and launcher protocol 8.
+/// Version 0.6.0: launcher protocol 8.
 ///
 /// Its callbacks are signed with a key that was not recorded, so no test sends one.
 pub(crate) const SEVENTH: Baseline = Baseline {
     commit: "b76bd521",
+    schema: 12,
     rewrite_body: |mut body| {
         // A delivered callback was said to be deleted "by node".
         if body.contains(COMPLETED) {
@@ -215,13 +208,12 @@ pub(crate) const SEVENTH: Baseline = Baseline {
         "/v1/jobs/shop-moved-late/versions",
         "/v1/suspensions",
     ],
-    has_outcomes: true,
-    has_incidents: true,
 };
 
-/// Version 0.7.0: record schema 13 and launcher protocol 8.
+/// Version 0.7.0: launcher protocol 8.
 pub(crate) const EIGHTH: Baseline = Baseline {
     commit: "841a7079",
+    schema: 13,
     rewrite_body: |body| body,
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
@@ -241,20 +233,47 @@ pub(crate) const EIGHTH: Baseline = Baseline {
         "/v1/jobs/shop-replaced-late/why",
         "/v1/suspensions",
     ],
-    has_outcomes: true,
-    has_incidents: true,
+};
+
+/// Version 0.8.0: launcher protocol 9, and logs with padding.
+pub(crate) const NINTH: Baseline = Baseline {
+    commit: "8f731b79",
+    schema: 14,
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "waiting", "open/n1", "paused/n1"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs/applied-early/versions",
+        "/v1/jobs/applied-late/versions",
+        "/v1/suspensions",
+    ],
 };
 
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH, &SEVENTH, &EIGHTH];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH, &SEVENTH, &EIGHTH, &NINTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all
 }
 
 impl Baseline {
+    /// Whether the outcomes of its due times are recorded, with their explanations.
+    pub(crate) fn has_outcomes(&self) -> bool {
+        self.schema >= 9
+    }
+
+    pub(crate) fn has_incidents(&self) -> bool {
+        self.schema >= 11
+    }
+
     /// The recorded file or directory of that name.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/golden");

@@ -10,6 +10,7 @@ use super::{agent, program};
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -65,15 +66,36 @@ pub(crate) fn make_leader(server: &Agent, number: usize) {
 }
 
 /// Starts all nodes, and makes the first one lead.
-fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
+fn start(dirs: &[TempDir; 4], home: &TempDir) -> Vec<Agent> {
     let net = Net::draw();
     let key = home.path().join("key");
     make_key(&program(), &key);
+    let [servers @ .., worker] = dirs;
     let start = |(dir, number): (&TempDir, usize)| launch(&net, number, &key, dir.path());
-    let mut agents: Vec<Agent> = dirs.iter().zip(1..).map(start).collect();
+    let mut agents: Vec<Agent> = servers.iter().zip(1..).map(start).collect();
     agents.iter_mut().for_each(Agent::wait_until_ready_again);
     make_leader(&agents[0], 1);
+    agents.push(launch_worker(&net, &key, worker.path()));
+    agents[3].wait_until_ready_again();
     agents
+}
+
+/// A worker with the files `voter-addresses` and `node-name` must find the voters and its name
+/// there.
+fn launch_worker(net: &Net, key: &Path, dir: &Path) -> Agent {
+    let file = dir.join("voter-addresses");
+    let Ok(mut addresses) = fs::read_to_string(&file) else { return launch(net, 4, key, dir) };
+    for voter in 1..=3 {
+        addresses = addresses.replace(&format!("127.84.86.{voter}:8946"), &net.address(voter));
+    }
+    fs::write(&file, addresses).expect("it is ours");
+    let unused = net.address(9);
+    agent()
+        .args(["--timezone", "UTC", "--tag", "role=web", "--join", &unused])
+        .flag("--bind-addr", &net.address(4))
+        .flag("--encrypt-file", key.to_str().expect("a path"))
+        .data_dir(dir)
+        .launch()
 }
 
 #[test]
@@ -111,7 +133,8 @@ fn check_cluster(baseline: &Baseline) {
         (client.post("/v1/jobs/on-each/run", "").status == 200).then_some(())
     });
     wait_until(DEADLINE, "each node has run it", || (count()? == before + 4).then_some(()));
-    for (agent, dir) in agents.iter_mut().zip(&dirs) {
+    // A node that finds no leader takes seconds to stop, so the leader is the last one.
+    for (agent, dir) in agents.iter_mut().zip(&dirs).rev() {
         assert!(agent.stop().success());
         journal(&["verify"], dir.path());
     }

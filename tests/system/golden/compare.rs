@@ -50,7 +50,7 @@ pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     if got == wanted {
         return;
     }
-    let name = format!("{}-{name}", baseline.commit);
+    let name = format!("{}-{name}", baseline.commit).replace('/', "-");
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name);
     fs::write(&file, got).expect("what was got can be kept");
     let mut old = wanted.lines();

@@ -1,6 +1,6 @@
-//! The crontab of `alice` after f2510e77 has moved its lines, and a backup of their jobs.
+//! Crontabs whose lines a release has moved, and a backup of their jobs.
 
-use super::baselines::FIFTH;
+use super::baselines::{Baseline, FIFTH, NINTH};
 use super::{agent, program};
 use crate::common::write_program;
 use bellwether_needs::{Need, has};
@@ -12,11 +12,16 @@ fn a_moved_crontab_agrees_with_its_jobs_until_it_is_changed() {
     if !has(&[Need::NoStoppedCron]) {
         return;
     }
-    let recorded = |name: &str| fs::read_to_string(FIFTH.path(name)).expect("it was recorded");
+    check_crontab(&FIFTH, "alice");
+    check_crontab(&NINTH, "root");
+}
+
+fn check_crontab(baseline: &Baseline, user: &str) {
+    let recorded = |name: &str| fs::read_to_string(baseline.path(name)).expect("it was recorded");
     // Only root may check the crontab of another user.
     let id = Command::new("id").arg("-un").output().expect("it runs");
     let origin = format!("golden:user:{}", String::from_utf8_lossy(&id.stdout).trim());
-    let backup = recorded("crontab.backup").replace("golden:user:alice", &origin);
+    let backup = recorded("crontab.backup").replace(&format!("golden:user:{user}"), &origin);
     let agent = agent().flag("--node-name", "golden").start();
     agent.unix().post("/v1/restore", backup).expect(200);
     write_program(&agent.home().join("crontab"), "#!/bin/sh\nexec cat \"${0%/*}/table\"\n");

@@ -6,7 +6,7 @@ use super::compare::{check, check_answers};
 use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
 use super::{agent, program};
-use crate::common::{DEADLINE, wait_until};
+use crate::common::{Agent, Builder, Client, DEADLINE, wait_until};
 use bellwether_needs::{Need, has, niceness};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
@@ -80,12 +80,12 @@ fn each_record_of_a_killed_node_says_what_it_said() {
     }
 }
 
-/// Starts an agent on the directory, compares its answers, changes every job and runs one.
+/// Starts `agent` on the directory, and compares its answers.
 #[track_caller]
-fn check_agent(baseline: &Baseline, dir: &TempDir) {
-    let flags = ["--node-name", "golden", "--tag", "role=web", "--tag", "zone=a ß"];
-    let builder = agent().args(flags).args(baseline.flags.iter().copied());
-    let mut agent = builder.flag("--timezone", "UTC").data_dir(dir.path()).start();
+fn start_and_compare(baseline: &Baseline, dir: &TempDir, agent: Builder) -> Agent {
+    let flags = ["--tag", "role=web", "--tag", "zone=a ß"];
+    let builder = agent.args(flags).args(baseline.flags.iter().copied());
+    let agent = builder.flag("--timezone", "UTC").data_dir(dir.path()).start();
     let client = agent.unix();
     // 8a78954 showed no address of a node without a network.
     let masked = [&MASKED[..], &["Addr", "Port:"]].concat();
@@ -94,7 +94,12 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
     check_answers(baseline, "single.answers", &got);
     check_outcomes(baseline, "single.outcomes", &client);
     check_incidents(baseline, "single.incidents", &client);
+    agent
+}
 
+/// Changes every job, and runs one.
+#[track_caller]
+fn check_changes(client: &Client) {
     client.post("/v1/unpause", "").expect(200);
     client.post("/v1/members/golden/undrain", "").expect(200);
     for job in entries(&client.get("/v1/jobs").expect(200).json()) {
@@ -123,8 +128,6 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
         let count = client.get("/v1/jobs/ends-well").json()["success_count"].clone();
         (count.as_u64() > before.as_u64()).then_some(())
     });
-    assert!(agent.stop().success());
-    journal(&["verify"], dir.path());
 }
 
 #[test]
@@ -133,10 +136,15 @@ fn an_agent_goes_on_where_the_released_one_stopped() {
         return;
     }
     for baseline in selected() {
-        check_agent(baseline, &copy(baseline, "single"));
+        let dir = copy(baseline, "single");
+        let mut agent = start_and_compare(baseline, &dir, agent().flag("--node-name", "golden"));
+        check_changes(&agent.unix());
+        assert!(agent.stop().success());
+        journal(&["verify"], dir.path());
     }
 }
 
+/// The node also keeps its name, although its host has another one.
 #[test]
 fn all_records_applied_give_what_is_in_the_snapshot() {
     if !has(&[Need::TimeZones]) {
@@ -145,7 +153,9 @@ fn all_records_applied_give_what_is_in_the_snapshot() {
     for baseline in selected() {
         let dir = copy(baseline, "single");
         fs::remove_file(dir.path().join("snapshot")).expect("it was recorded");
-        check_agent(baseline, &dir);
+        let mut agent = start_and_compare(baseline, &dir, agent());
+        assert!(agent.stop().success());
+        journal(&["verify"], dir.path());
     }
 }
 

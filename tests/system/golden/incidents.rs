@@ -15,7 +15,7 @@ const PATHS: [&str; 4] = [
 /// Compares the open and the closed incidents, and the jobs that need attention.
 #[track_caller]
 pub(crate) fn check_incidents(baseline: &Baseline, name: &str, client: &Client) {
-    if !baseline.has_incidents {
+    if !baseline.has_incidents() {
         return;
     }
     let answers = PATHS.map(|path| told(baseline, path, &client.get(path), &MASKED));

@@ -6,10 +6,10 @@
 use super::baselines::{FIFTH, selected};
 use super::cluster::{AGAIN_WITHIN, make_leader};
 use super::program;
+use super::witness::{Step, Witness};
 use crate::callbacks::Receivers;
 use crate::callbacks::recipe::Reminder;
-use crate::common::commands::{command, wait_for_text};
-use crate::common::{Agent, Client, DEADLINE, DEFAULT_RUN_ON, Net, make_key, pass, wait_until};
+use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
 use crate::processes::callers::{OpenCalls, processes};
 use crate::survival::audit::{Job, Losses, audit};
@@ -25,6 +25,35 @@ use tempfile::TempDir;
 
 /// Jobs that are due at every second.
 const JOBS: usize = 4;
+
+/// The steps of a chain and a roll that are open during a rolling upgrade.
+const STEPS: [Step<'_>; 17] = [
+    ("dump n1", &[]),
+    ("dump n2", &[]),
+    ("dump n3", &[]),
+    ("dump n4", &[]),
+    ("upload n1", &["dump n1"]),
+    ("upload n2", &["dump n2"]),
+    ("upload n3", &["dump n3"]),
+    ("upload n4", &["dump n4"]),
+    ("clean n1", &["upload n1"]),
+    ("clean n2", &["upload n2"]),
+    ("clean n3", &["upload n3"]),
+    ("clean n4", &["upload n4"]),
+    ("report n1", &["upload n1", "upload n2", "upload n3", "upload n4"]),
+    ("restart n1", &[]),
+    ("restart n2", &["restart n1"]),
+    ("restart n3", &["restart n2"]),
+    ("restart n4", &["restart n3"]),
+];
+/// After each of the first nodes, one of these steps ends, and the next one follows.
+const ENDS_MEANWHILE: [(&str, &str); 3] = [
+    ("dump n2", "end clean n2"),
+    ("restart n2", "begin restart n3"),
+    ("upload n3", "end clean n3"),
+];
+/// These steps end when all nodes are upgraded.
+const ENDS_LAST: [&str; 2] = ["dump n4", "restart n3"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Version {
@@ -125,7 +154,7 @@ fn change(client: &Client, job: &Job, note: &str) {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn a_rolling_upgrade_with_a_way_back_makes_each_run_and_call_once() {
+fn a_rolling_upgrade_with_a_way_back_makes_each_run_step_and_call_once() {
     use Version::{Released, This};
     let steps = [
         (0, This),
@@ -142,12 +171,13 @@ fn a_rolling_upgrade_with_a_way_back_makes_each_run_and_call_once() {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn a_rolling_upgrade_without_a_key_makes_each_run_and_call_once() {
+fn a_rolling_upgrade_without_a_key_makes_each_run_step_and_call_once() {
     check_rolling(Cluster::found_with(Key::None), &[0, 3, 1, 2].map(|at| (at, Version::This)));
 }
 
 /// Replaces the program of one node in each step, and then lets each server lead. Meanwhile jobs
-/// are due at every second, one runs on each node, and callbacks wait for their time or a retry.
+/// are due at every second, one runs on each node, a chain and a roll are open, and callbacks wait
+/// for their time or a retry.
 fn check_rolling(mut cluster: Cluster, steps: &[(usize, Version)]) {
     let home = cluster.home.path().to_owned();
     let every_second = (0..JOBS).map(|number| every_second(number, &home));
@@ -159,6 +189,7 @@ fn check_rolling(mut cluster: Cluster, steps: &[(usize, Version)]) {
     let first = &cluster.agents[0];
     let mut observer = Observer::start(first.unix(), names, first.data_dir());
     let long = start_long_runs(first, &home);
+    let mut witness = start_chain_and_roll(first);
     let mut patient = Reminder::new("patient", 0, 1);
     patient.job["retry_backoff"] = "5m".into();
     patient.order(first);
@@ -171,6 +202,10 @@ fn check_rolling(mut cluster: Cluster, steps: &[(usize, Version)]) {
             reminders.push(reminder);
         }
         cluster.replace(at, version, step % 2 == 1);
+        if let Some((held, next)) = ENDS_MEANWHILE.get(step) {
+            witness.release(held);
+            witness.wait_for(next);
+        }
         for leader in 0..3 {
             cluster.transfer_to(leader);
             for (server, agent) in cluster.agents[..3].iter().enumerate() {
@@ -187,18 +222,49 @@ fn check_rolling(mut cluster: Cluster, steps: &[(usize, Version)]) {
         reminder.check_delivered(server);
     }
     fs::write(home.join("go"), "").expect("it is ours");
+    for held in ENDS_LAST {
+        witness.release(held);
+    }
     let unix = server.unix();
     for job in &jobs {
         let shown = unix.post(&format!("/v1/jobs/{}/disable", job.name), "").json();
         assert_eq!(shown["disabled"], true, "{shown}");
     }
-    wait_until(AGAIN_WITHIN, "every run has ended", || (!is_busy(&unix)).then_some(()));
+    witness.check(&[""], &STEPS, || {
+        wait_until(AGAIN_WITHIN, "every run has ended", || (!is_busy(&unix)).then_some(()));
+    });
     let seen = observer.stop();
     audit(&unix, &jobs, &seen, Losses::None);
     for witness in long {
         assert_eq!(fs::read_to_string(witness).expect("it was written"), "begun\nended\n");
     }
     assert_eq!(server.get("/v1/jobs/long").json()["success_count"], 4);
+}
+
+/// Starts [`STEPS`], and waits until all hosts have come as far as they can.
+fn start_chain_and_roll(server: &Agent) -> Witness {
+    let witness = Witness::new("");
+    let held = [&ENDS_MEANWHILE.map(|(step, _)| step)[..], &ENDS_LAST].concat();
+    for step in held {
+        witness.hold(step);
+    }
+    for mut job in [
+        json!({"name": "dump", "schedule": "@manually", "run_on": "all"}),
+        json!({"name": "upload", "parent_job": "dump", "run_on": "parent"}),
+        json!({"name": "clean", "parent_job": "upload", "run_on": "parent", "parent_on": "always"}),
+        json!({"name": "report", "parent_job": "upload", "run_on": "any", "tags": {"node": "n1"}}),
+        json!({"name": "restart", "schedule": "@manually", "rolling": 1}),
+    ] {
+        job["command"] = witness.program().into();
+        server.post("/v1/jobs", job).expect(201);
+    }
+    for name in ["dump", "restart"] {
+        server.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
+    }
+    for step in ["clean n1", "dump n2", "upload n3", "dump n4", "restart n2"] {
+        witness.wait_for(&format!("begin {step}"));
+    }
+    witness
 }
 
 /// Starts a run on each node that lasts until `home` has the file `go`. Returns their witnesses.
@@ -216,7 +282,7 @@ fn start_long_runs(server: &Agent, home: &Path) -> [PathBuf; 4] {
 #[ignore = "needs the released program: make compat"]
 fn an_upgrade_of_a_single_node_neither_repeats_nor_raises_alerts() {
     // Before 0.4.0, the messages were others than `Alerts` expects.
-    if !selected().iter().any(|it| it.has_incidents || it.commit == FIFTH.commit) {
+    if !selected().iter().any(|it| it.schema >= FIFTH.schema) {
         return;
     }
     let home = tempfile::tempdir().expect("a directory can be made");
@@ -261,123 +327,11 @@ fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn a_chain_that_an_upgrade_interrupts_runs_each_step_once_and_then_host_by_host() {
-    let mut cluster = Cluster::found();
-    let home = cluster.home.path().to_owned();
-    let starts = |name: &str| {
-        let text = fs::read_to_string(home.join(name)).unwrap_or_default();
-        let mut nodes = Vec::from_iter(text.lines());
-        nodes.sort_unstable();
-        nodes.join(" ")
-    };
-    for (name, key, value, run_on) in [
-        ("dump", "schedule", "@manually", "all"),
-        ("upload", "parent_job", "dump", "parent"),
-        ("prune", "parent_job", "upload", "parent"),
-    ] {
-        let script = format!(
-            "cd {}; n=$BELLWETHER_NODE_NAME; echo $n >> {name}; \
-             while [ -e hang-$n ]; do sleep 0.05; done; [ ! -e fail-$n ]",
-            home.display()
-        );
-        let job =
-            json!({"name": name, key: value, "run_on": run_on, "shell": true, "command": script});
-        cluster.agents[0].post("/v1/jobs", job).expect(201);
-    }
-    for fault in ["fail-n2", "hang-n4"] {
-        fs::write(home.join(fault), "").expect("room");
-    }
-    cluster.agents[0].post("/v1/jobs/dump/run", "").expect(200);
-    wait_until(DEADLINE, "dump starts", || (starts("dump") == "n1 n2 n3 n4").then_some(()));
-    for at in [3, 0, 1, 2] {
-        cluster.replace(at, Version::This, false);
-    }
-    cluster.transfer_to(0);
-    let server = &cluster.agents[0];
-    let rest = |pruned: &str| {
-        let is_over = || starts("prune") == pruned && !is_busy(&server.unix());
-        wait_until(AGAIN_WITHIN, pruned, || is_over().then_some(()));
-    };
-    for fault in ["fail-n2", "hang-n4"] {
-        fs::remove_file(home.join(fault)).expect("it is there");
-    }
-    wait_until(AGAIN_WITHIN, "dump has ended", || (!is_busy(&server.unix())).then_some(()));
-    let before_rerun = starts("upload");
-    assert_eq!(command(server, "rerun dump -f").0, Some(0));
-    rest("n1 n2 n3 n4");
-
-    fs::write(home.join("fail-n2"), "").expect("room");
-    server.post("/v1/jobs/dump/run", "").expect(200);
-    rest("n1 n1 n2 n3 n3 n4 n4");
-    assert_eq!(starts("upload"), "n1 n1 n2 n3 n3 n4 n4");
-    assert_eq!(starts("dump"), "n1 n1 n2 n2 n2 n3 n3 n4 n4");
-    assert_eq!(before_rerun, "", "a due time from before the upgrade waits for all hosts");
-}
-
-#[test]
-#[ignore = "needs the released program: make compat"]
-fn jobs_that_would_now_be_refused_run_as_before_and_are_named() {
-    let home = tempfile::tempdir().expect("a directory can be made");
-    let link = home.path().join("bellwether");
-    let files = home.path().join("jobs.d");
-    fs::create_dir(&files).expect("a directory can be made");
-    let quoted = "[quoted]\nschedule = @manually\ncommand = printenv A\nenv.A = \"b\"\n";
-    fs::write(files.join("a.conf"), quoted).expect("room for a file");
-    symlink(Version::Released.program(), &link).expect("it is new");
-    let agent = Agent::builder().program(&link).env(DEFAULT_RUN_ON, "").flag("--node-name", "n");
-    let mut agent = agent.flag("--jobs-dir", &files.to_string_lossy()).start();
-    let job = |name, command| json!({"name": name, "schedule": "@manually", "command": command});
-    for (name, command) in [("list", "echo a && b"), ("star", "echo *"), ("plain", "echo a")] {
-        agent.post("/v1/jobs", job(name, command)).expect(201);
-    }
-    assert!(agent.stop().success());
-    fs::remove_file(&link).and_then(|()| symlink(program(), &link)).expect("it is ours");
-    agent.restart();
-
-    let backup = agent.get("/v1/backup").text();
-    agent.post("/v1/restore?replace", backup).expect(200);
-    for (name, output) in [("list", "a && b\n"), ("star", "*\n"), ("quoted.n", "\"b\"\n")] {
-        for action in ["disable", "enable", "run?wait=20s"] {
-            agent.post(&format!("/v1/jobs/{name}/{action}"), "").expect(200);
-        }
-        assert_eq!(agent.get(&format!("/v1/jobs/{name}/executions")).json()[0]["output"], output);
-    }
-    let updated = agent.post("/v1/jobs", job("plain", "echo b")).expect(201);
-    assert_eq!(updated.json()["run_on"], "all");
-    for part in ["list: command: no shell reads it", "a.conf:4: env.A: the quotes"] {
-        wait_for_text(&agent, "status -o json", part);
-    }
-    assert_eq!(command(&agent, "status -q").0, Some(0));
-}
-
-#[test]
-#[ignore = "needs the released program: make compat"]
-fn an_added_job_gets_bash_once_all_servers_are_upgraded_and_the_released_worker_runs_it() {
-    let mut cluster = Cluster::found();
-    for (at, wanted) in [json!(true), json!(true), json!("bash")].into_iter().enumerate() {
-        cluster.replace(at, Version::This, false);
-        let name = format!("job-{at}");
-        let server = &cluster.agents[at];
-        wait_until(DEADLINE, "the schema is known", || {
-            let schema = server.get("/v1/members").json()[0]["ProtocolCur"].clone();
-            (schema == if wanted == "bash" { 14 } else { 13 }).then_some(())
-        });
-        let added = command(server, &format!("add {name} @manually --tags.node n4 -- false|true"));
-        assert_eq!(added.0, Some(0), "{}", added.1);
-        server.post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
-        let job = server.get(&format!("/v1/jobs/{name}")).json();
-        let errors = u64::from(wanted == "bash");
-        assert_eq!([&job["shell"], &job["error_count"]], [&wanted, &errors.into()]);
-    }
-}
-
-#[test]
-#[ignore = "needs the released program: make compat"]
-fn a_restore_is_passed_on_to_a_leader_of_the_other_version() {
+fn a_restore_a_dry_run_and_a_condition_are_passed_on_to_a_leader_of_the_other_version() {
     let mut cluster = Cluster::found();
     cluster.replace(0, Version::This, false);
     let job = r#"[{"name": "job", "schedule": "@manually", "timezone": "UTC", "command": "true"}]"#;
-    // Which server leads, and which one gets the restore.
+    // Which server leads, and which one gets the requests.
     for (leader, at) in [(2, 0), (0, 2)] {
         cluster.transfer_to(leader);
         let client = cluster.agents[at].unix();
@@ -387,27 +341,14 @@ fn a_restore_is_passed_on_to_a_leader_of_the_other_version() {
             (reply.status == 200 && reply.json()["Name"] == name.as_str()).then_some(())
         });
         client.post("/v1/restore", job).expect(200);
-        cluster.agents[leader].delete("/v1/jobs/job", "").expect(200);
+        client.delete("/v1/jobs/job?dry-run", "").expect(200);
+        client.post("/v1/jobs/job/disable?if_seen=another", "").expect(412);
+        let deleted = cluster.agents[leader].delete("/v1/jobs/job", "").expect(200).json();
+        assert_eq!(deleted["disabled"], false);
     }
 }
 
 /// A released version may not read what this one keeps of the past. To go back, restore a backup.
-#[test]
-#[ignore = "needs the released program: make compat"]
-fn a_condition_is_not_passed_on_to_a_leader_that_would_ignore_it() {
-    let mut cluster = Cluster::found();
-    cluster.replace(0, Version::This, false);
-    cluster.transfer_to(2);
-    let client = cluster.agents[0].unix();
-    wait_until(AGAIN_WITHIN, "it knows the leader", || {
-        let reply = client.get("/v1/leader");
-        (reply.status == 200 && reply.json()["Name"] == "n3").then_some(())
-    });
-    let refusal = client.post("/v1/jobs/none/rerun?if_undone", "").expect(503);
-    assert_eq!(refusal.json()["code"], "not_upgraded");
-    client.post("/v1/jobs/none/rerun", "").expect(404);
-}
-
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn the_released_version_takes_a_backup_of_this_one() {

@@ -12,9 +12,11 @@ mod alerts;
 mod answers;
 mod audit_log;
 mod baselines;
+mod chains;
 mod cluster;
 mod compare;
 mod crontab;
+mod daily_backup;
 mod directory;
 mod first_release;
 mod frames;
@@ -22,7 +24,6 @@ mod groups;
 mod incidents;
 mod meaning;
 mod mixed;
-mod names;
 mod noise;
 mod notes;
 mod outcomes;
@@ -32,8 +33,10 @@ mod retries;
 mod sealed;
 mod small_files;
 mod suspensions;
+mod witness;
 
 use crate::common::{Agent, Builder};
+use jiff::Timestamp;
 use std::path::PathBuf;
 
 /// The program under test.
@@ -45,4 +48,12 @@ fn program() -> PathBuf {
 /// An agent of the program under test.
 fn agent() -> Builder {
     Agent::builder().program(program())
+}
+
+/// The same with a clock that shows a few minutes after the end of the recordings of 8f731b79. It
+/// needs the program `faketime`.
+fn agent_after_the_recording() -> Builder {
+    let then: Timestamp = "2026-01-05T09:05:00Z".parse().expect("a time");
+    let offset_s = then.as_second() - Timestamp::now().as_second();
+    agent().flag("--timezone", "UTC").fake_time("FAKETIME", &format!("{offset_s:+}"))
 }

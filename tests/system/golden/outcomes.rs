@@ -11,7 +11,7 @@ const RECORDED: &str = "since=2026-01-01T00:00:00Z&until=2026-02-01T00:00:00Z";
 /// Compares the outcomes of each job, `why` for each of them, and what a rerun would repeat.
 #[track_caller]
 pub(crate) fn check_outcomes(baseline: &Baseline, name: &str, client: &Client) {
-    if !baseline.has_outcomes {
+    if !baseline.has_outcomes() {
         return;
     }
     let mut paths = Vec::new();

@@ -33,7 +33,9 @@ fn check_restore(baseline: &Baseline, name: &str, without: &[&str], corrected: &
         all = all.replace(now, before);
     }
     check_answers(baseline, &format!("{name}.answers"), &all);
-    let again = entries(&client.post("/v1/restore?replace", &text).expect(200).json());
+    let mut again = entries(&client.post("/v1/restore?replace", &text).expect(200).json());
+    // The pause in a backup has a row without a name.
+    again.retain(|row| !row["name"].is_null());
     assert_eq!(again.len(), entries(&jobs.json()).len());
     assert!(again.iter().all(|job| job["result"] == "replaced"), "{again:?}");
 }

@@ -5,7 +5,7 @@
 
 use super::agent;
 use super::answers::{MASKED, answers};
-use super::baselines::{Baseline, EIGHTH, SEVENTH};
+use super::baselines::{Baseline, EIGHTH, NINTH, SEVENTH};
 use super::compare::check_answers;
 use super::directory::copy;
 use bellwether_needs::{Need, has};
@@ -18,6 +18,7 @@ fn retries_go_on_waiting() {
     }
     check_waiting(&SEVENTH, "@2026-01-05 09:04:30");
     check_waiting(&EIGHTH, "@2026-01-05 09:00:30");
+    check_waiting(&NINTH, "@2026-01-05 09:01:00");
 }
 
 /// `clock` is after the end of the recording, and minutes before the first retry.

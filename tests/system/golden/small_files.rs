@@ -1,46 +1,12 @@
-//! The files `voter-addresses`, `node-name` and `disk-budget`, as f2510e77 wrote them, and the file
-//! `outages` of 4e9bcdd8.
+//! The file `disk-budget` as f2510e77 wrote it, and the files `outages` of 4e9bcdd8 and 8f731b79.
 
+use super::agent;
 use super::alerts::Recipient;
-use super::baselines::{FIFTH, SIXTH};
+use super::baselines::{Baseline, FIFTH, NINTH, SIXTH};
 use super::compare::check;
 use super::directory::copy;
-use super::{agent, program};
-use crate::common::{DEADLINE, Net, make_key, wait_until};
+use crate::common::{DEADLINE, Net, wait_until};
 use std::fs;
-
-#[test]
-fn a_worker_remembers_its_name_and_where_the_voters_are() {
-    let net = Net::draw();
-    let home = tempfile::tempdir().expect("a directory");
-    let key = home.path().join("key");
-    make_key(&program(), &key);
-    let dirs = ["cluster/n1", "cluster/n2", "cluster/n3"].map(|name| copy(&FIFTH, name));
-    let mut servers = Vec::new();
-    for (dir, number) in dirs.iter().zip(1..) {
-        let server = net.node(agent().flag("--bootstrap-expect", "3"), number, &key);
-        servers.push(server.data_dir(dir.path()).launch());
-    }
-    for server in &mut servers {
-        server.wait_until_ready_again();
-    }
-
-    let dir = copy(&FIFTH, "cluster/n4");
-    let file = dir.path().join("voter-addresses");
-    let mut addresses = fs::read_to_string(&file).expect("it was recorded");
-    for voter in 1..=3 {
-        addresses = addresses.replace(&format!("127.84.86.{voter}:8946"), &net.address(voter));
-    }
-    fs::write(&file, addresses).expect("it is ours");
-    let unused = net.address(9);
-    let worker = agent()
-        .flag("--bind-addr", &net.address(4))
-        .flag("--join", &unused)
-        .flag("--encrypt-file", key.to_str().expect("a path"))
-        .data_dir(dir.path())
-        .start();
-    assert_eq!(worker.unix().get("/v1/").json()["agent"]["name"], "n4");
-}
 
 /// The disk of the recording had 512 MiB. An agent that cannot read the file leaves it as it is.
 #[test]
@@ -59,7 +25,12 @@ fn the_disk_budget_grows_on_a_larger_disk() {
 /// The worker has reported that it has no leader, and then that it cannot start.
 #[test]
 fn a_node_ends_the_outage_that_is_over_and_keeps_the_other() {
-    let dir = copy(&SIXTH, "leaderless");
+    check_outages(&SIXTH);
+    check_outages(&NINTH);
+}
+
+fn check_outages(baseline: &Baseline) {
+    let dir = copy(baseline, "leaderless");
     let outages = || fs::read(dir.path().join("outages")).expect("it was recorded");
     let recorded = outages();
     let recipient = Recipient::new();
@@ -71,5 +42,5 @@ fn a_node_ends_the_outage_that_is_over_and_keeps_the_other() {
     });
     // The file begins with the number of outages, in four bytes.
     assert!(recorded[4..].starts_with(&left[4..]), "{left:?}");
-    check(&SIXTH, "leaderless.messages", &String::from_iter(recipient.received()));
+    check(baseline, "leaderless.messages", &String::from_iter(recipient.received()));
 }
