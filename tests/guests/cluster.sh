@@ -2,12 +2,14 @@
 # Executes the commands of the chapter on clusters, on four machines of machine.sh with the
 # package. The directory has the manual, new.deb, and released.deb with the newest release. The
 # machine n1 runs the test, and reaches the others with ssh(1).
-# needs: RELEASED=841a7079 MACHINES=4
+# needs: RELEASED=8f731b79 MACHINES=4
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
 # shellcheck source=tests/guests/callbacks-common.sh
 . ./callbacks-common.sh
+# shellcheck source=tests/guests/chains-common.sh
+. ./chains-common.sh
 all='n1 n2 n3 n4'
 
 # on NODE COMMAND: as an administrator who has sudo(8). The connection is kept, because a login
@@ -103,6 +105,12 @@ recover() {
 
 is_sleeping() { grep -qsazx 1005 /proc/[0-9]*/cmdline; }
 
+whole='dump upload clean'
+have_steps() { has_steps "$1" && has_steps "$2" on n2 && has_steps "$3" on n3; }
+are_in_the_middle() {
+    until_true 60 "the chain and the roll are open" have_steps "$whole restart" "$whole restart" 'dump upload'
+}
+
 upgrade() {
     local node
     step "a cluster of the released version"
@@ -125,6 +133,10 @@ upgrade() {
     job long '"schedule": "@manually", "command": "timeout 1h sleep 1005; :", "tags": {"name": "n1"}'
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 30 "it runs" is_sleeping
+    check "hold the chain" on n3 'sudo touch /srv/hold-upload'
+    check "hold the roll" on n2 'sudo touch /srv/hold-restart'
+    start_chain_and_roll
+    are_in_the_middle
     order_callbacks 192.0.2.1:9000 6
     follow 'Upgrade a cluster' upgrade.md
     for node in n1 n2 n3; do
@@ -134,14 +146,18 @@ upgrade() {
     done
     goes_on tick
     check "the run goes on" has long '"state":"running"'
+    are_in_the_middle
+    for node in n2 n3; do check "release $node" on $node 'sudo rm /srv/hold-*'; done
+    until_true 60 "all steps run once" have_steps "$whole report restart" "$whole restart" "$whole restart"
     each_callback_arrives_once
+    check "no step runs again" have_steps "$whole report restart" "$whole restart" "$whole restart"
     sent_nothing cat_all /srv/messages
     check "kill" bellwether kill long
     until_true 30 "it is killed" has long '"state":"killed"'
     check "with all its processes" fails is_sleeping
     job limited '"schedule": "@manually", "command": "true", "limits": {"tasks": 9}'
     check "all nodes have cgroups" bellwether run -f limited
-    check "the default stays" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = 1
+    check "a new job runs on one node" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = 1
 }
 
 boot

@@ -9,6 +9,7 @@
 #
 # SUITES    the versions of Debian; default: bookworm trixie
 # PROGRAM   a program that is built already, with its launcher beside it
+# RELEASE   a commit that takes the place of those in RELEASED, see below
 # KUBE_BIN  for the guest kubernetes: a directory with etcd, coredns, kubectl, kubelet, kube-proxy,
 #           kube-apiserver, kube-controller-manager and kube-scheduler
 #
@@ -93,6 +94,7 @@ load_needs() {
     for need in $needs; do
         export "${need?}"
     done
+    [ -z "$RELEASED" ] || RELEASED=${RELEASE:-$RELEASED}
     releases=$(echo "$RELEASED" | tr , ' ')
 }
 
