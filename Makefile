@@ -8,7 +8,7 @@ INSTALL ?= install
 CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test test-quick test-as-user compat check lint audit run \
-        bench fuzz fuzz-api client-test sim soak install \
+        bench fuzz fuzz-api client-test sim sim-figures soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
         image-full arm64-test sign-on-test screenshot bench-dashboard manual clean
 
@@ -100,7 +100,8 @@ SEEDS        ?= 100000
 # cargo-fuzz is installed, guided by coverage. That asks for a nightly compiler, or for a stable
 # one that is told to be one. The parsers have no unsafe code, so a sanitizer would only cost time.
 fuzz:
-	CRON_ORACLE_ALL=1 $(CARGO) test --locked --release --test parsers cron_oracle:: -- --nocapture
+	CRON_ORACLE_ALL=1 CRON_ORACLE_SEED=$${CRON_ORACLE_SEED:-$$(date +%s)} \
+		$(CARGO) test --locked --release --test parsers cron_oracle:: -- --nocapture
 	TIMER_SEEDS=30 $(CARGO) test --locked --release --test parsers timer_oracle:: -- --nocapture
 	BELLWETHER_FUZZ_SEEDS=$(SEEDS) $(CARGO) test --locked --release --test parsers fuzz::
 	@if $(CARGO) fuzz --version >/dev/null 2>&1; then set -e; for target in $(FUZZ_TARGETS); do \
@@ -127,33 +128,17 @@ client-test: build
 sign-on-test:
 	CARGO="$(CARGO)" CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/sign-on.sh
 
-# Simulated worlds with faults at any step: servers that elect and replicate, whole clusters, one
-# node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip, and VIEWS in which
-# the API and the notifications are compared with the processes; LEDGERS with generated jobs, in
-# which a model says what becomes of each due time; FAILOVERS failovers measured, and 100 deaths
-# and an hour of peace among 1,000 nodes for each rate of loss. SIM_SEED=n, CLUSTER_SEED=n,
-# VIEW_SEED=n, LEDGER_SEED=n, NODE_SEED=n and GOSSIP_SEED=n replay one.
-FAILOVERS    ?= 10000
-GOSSIPS      ?= 300
-VIEWS        ?= 1000
-LEDGERS      ?= 2000
+# Hunts with fresh seeds in all simulations for so long. HUNT_FROM=n names the first seed.
+MINUTES ?= 10
 sim:
-	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
+	CARGO="$(CARGO)" sh tests/sim.sh $(MINUTES)
+
+# What the simulations measure: FAILOVERS failovers, how many seeds each injected fault of consensus
+# needs, and 100 deaths and an hour of peace among 1,000 nodes for each rate of loss.
+FAILOVERS ?= 10000
+sim-figures:
+	SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
-	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
-		PROBLEM_SEEDS=$(VIEWS) CALLBACK_SEEDS=$(VIEWS) WAITING_SEEDS=$(LEDGERS) \
-		TROUBLE_SEEDS=$(LEDGERS) CHAIN_SEEDS=$(LEDGERS) ROLL_SEEDS=$(LEDGERS) \
-		$(CARGO) test --locked --release -p bellwether-node tests::cluster
-	STEP_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-scheduler tests::steps
-	LEDGER_SEEDS=$(LEDGERS) \
-		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture
-	ABSENCE_SEEDS=$(LEDGERS) \
-		$(CARGO) test --locked --release -p bellwether-node absences::a_rolling_reboot
-	PAUSE_SEEDS=$(VIEWS) $(CARGO) test --locked --release -p bellwether-node pauses::a_pause
-	FORM_SEEDS=$(LEDGERS) REMEDY_SEEDS=$(LEDGERS) \
-		$(CARGO) test --locked --release -p bellwether-node each_node:: -- --nocapture
-	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
-	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \
 		$(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::measure -- --nocapture
 
@@ -161,7 +146,8 @@ sim:
 # launchers that stop. Needs user namespaces and iproute2. SURVIVAL_SEED=n repeats the faults.
 SOAK_SECONDS ?= 600
 soak:
-	SOAK_SECONDS=$(SOAK_SECONDS) $(CARGO) test --locked --test system soak::
+	SOAK_SECONDS=$(SOAK_SECONDS) SURVIVAL_SEED=$${SURVIVAL_SEED:-$$(date +%s)} \
+		$(CARGO) test --locked --test system soak::
 
 # DESTDIR is put before every path, for packages.
 install: release

@@ -4,20 +4,12 @@
 //! seeds, from `VIEW_FROM` on, and `VIEW_SEED=n` repeats one. `SEEDS_MAX=n` leaves each simulation
 //! at most n of these seeds.
 //!
-//! `FRESH_SEEDS_FROM` adds a few fresh seeds, which are derived from its 15 hexadecimal digits. CI
-//! takes these from the hash of the tree, so that each change meets cases that no other has met.
+//! A *hunt* replaces them: each simulation runs the seeds from `HUNT_FROM` on, for `HUNT_SECONDS`.
 #![allow(clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "only tests use it")]
 
-use std::io::{self, Write};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 use std::{env, thread};
-
-use crate::rng::{mix, stable_hash};
-
-const FRESH_VARIABLE: &str = "FRESH_SEEDS_FROM";
-const FRESH_DIGITS: usize = 15;
-/// The first fresh seed is at least this, beyond the reach of `make sim`, and below twice this.
-const FRESH_MIN: u64 = 1_000_000_000;
 
 /// The seeds that the calling test must run.
 #[derive(Debug)]
@@ -25,61 +17,61 @@ pub struct Seeds {
     prefix: &'static str,
     /// Runs the test alone.
     command: String,
-    /// The fixed seeds, or those that the variables of the simulation name.
     chosen: Range<u64>,
     fixed_count: u64,
-    fresh: Range<u64>,
+    /// In a hunt, no seed begins after this time.
+    hunt_end: Option<Instant>,
     is_replay: bool,
 }
 
 impl Seeds {
-    /// Reads the variables for a test in `package`, and prints how to repeat its fresh seeds.
+    /// Reads the variables for a test in `package`.
     ///
     /// # Panics
     /// If a variable is malformed.
-    pub fn choose(package: &str, prefix: &'static str, fixed_count: u64, fresh_count: u64) -> Self {
+    pub fn choose(package: &str, prefix: &'static str, fixed_count: u64) -> Self {
         let thread = thread::current();
         let test = thread.name().expect("the thread of a test has its name");
         let command = format!("cargo test -p {package} --lib {test} -- --exact");
         let replayed = number(&format!("{prefix}_SEED"));
-        let first = number(&format!("{prefix}_FROM")).unwrap_or(0);
-        let count = number(&format!("{prefix}_SEEDS")).unwrap_or(fixed_count);
-        let limit = number("SEEDS_MAX").unwrap_or(u64::MAX);
-        let mut chosen = first..first + count.min(limit);
-        let mut fresh = 0..0;
-        if let Some(seed) = replayed {
-            chosen = seed..seed + 1;
-        } else if let Some(digits) = variable(FRESH_VARIABLE) {
-            fresh = fresh_seeds(&digits, test, fresh_count);
-        }
-        if !fresh.is_empty() {
-            let variables = format!("{prefix}_FROM={} {prefix}_SEEDS={fresh_count}", fresh.start);
-            let line = format!("fresh seeds: {variables} {command}\n");
-            // The harness would hide what `eprint!` prints. One write keeps the line whole.
-            io::stderr().write_all(line.as_bytes()).expect("standard error is open");
-        }
-        Self { prefix, command, chosen, fixed_count, fresh, is_replay: replayed.is_some() }
+        let mut hunt_end = None;
+        let chosen = if let Some(seed) = replayed {
+            seed..seed + 1
+        } else if let Some(first) = number("HUNT_FROM") {
+            let seconds = number("HUNT_SECONDS").expect("HUNT_FROM needs HUNT_SECONDS");
+            hunt_end = Some(Instant::now() + Duration::from_secs(seconds));
+            first..u64::MAX
+        } else {
+            let first = number(&format!("{prefix}_FROM")).unwrap_or(0);
+            let count = number(&format!("{prefix}_SEEDS")).unwrap_or(fixed_count);
+            first..first + count.min(number("SEEDS_MAX").unwrap_or(u64::MAX))
+        };
+        Self { prefix, command, chosen, fixed_count, hunt_end, is_replay: replayed.is_some() }
     }
 
-    /// All seeds. The fresh ones come last, and a failed test shows how to repeat each of them.
+    /// All seeds. A hunt prints how to repeat each one before it begins.
     pub fn iter(&self) -> impl Iterator<Item = u64> {
-        let announce = |seed: &u64| println!("{}_SEED={seed} {}", self.prefix, self.command);
-        self.chosen.clone().chain(self.fresh.clone().inspect(announce))
+        self.chosen.clone().take_while(|&seed| self.begin(seed))
     }
 
-    /// Whether `seed` is fresh. It must then not count for what the fixed seeds have to exercise.
-    pub fn is_fresh(&self, seed: u64) -> bool {
-        self.fresh.contains(&seed)
-    }
-
-    /// Whether all fixed seeds are among them.
+    /// Whether these are the fixed seeds, which must have exercised all that the simulation can do.
     pub fn has_all_fixed(&self) -> bool {
-        self.chosen.start == 0 && self.chosen.end >= self.fixed_count
+        self.hunt_end.is_none() && self.chosen.start == 0 && self.chosen.end >= self.fixed_count
     }
 
     /// Whether a variable names a single seed.
     pub fn is_replay(&self) -> bool {
         self.is_replay
+    }
+
+    /// Returns whether there is time left for `seed`.
+    fn begin(&self, seed: u64) -> bool {
+        let Some(end) = self.hunt_end else { return true };
+        if Instant::now() >= end {
+            return false;
+        }
+        println!("hunting: {}_SEED={seed} {}", self.prefix, self.command);
+        true
     }
 }
 
@@ -88,44 +80,6 @@ impl Seeds {
 /// # Panics
 /// If it is no number.
 pub fn number(name: &str) -> Option<u64> {
-    let text = variable(name)?;
+    let text = env::var_os(name)?.to_string_lossy().into_owned();
     Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number, but is {text:?}")))
-}
-
-fn variable(name: &str) -> Option<String> {
-    Some(env::var_os(name)?.to_string_lossy().into_owned())
-}
-
-/// The seeds are consecutive, because simulations choose their kind by a remainder of the seed.
-fn fresh_seeds(digits: &str, test: &str, count: u64) -> Range<u64> {
-    assert!(
-        digits.len() == FRESH_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
-        "{FRESH_VARIABLE} must be {FRESH_DIGITS} hexadecimal digits, but is {digits:?}"
-    );
-    let hash = mix(stable_hash(digits.as_bytes())) ^ stable_hash(test.as_bytes());
-    let first = FRESH_MIN + hash % FRESH_MIN;
-    first..first + count
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::panic::catch_unwind;
-
-    #[test]
-    fn fresh_seeds_depend_on_the_digits_and_the_test() {
-        let seeds = fresh_seeds("0123456789abcde", "a", 3);
-        assert!(seeds.start >= FRESH_MIN);
-        assert_eq!(seeds.end - seeds.start, 3);
-        assert_eq!(seeds, fresh_seeds("0123456789abcde", "a", 3));
-        assert_ne!(seeds, fresh_seeds("0123456789abcdf", "a", 3));
-        assert_ne!(seeds, fresh_seeds("0123456789abcde", "b", 3));
-    }
-
-    #[test]
-    fn malformed_digits_are_refused() {
-        for digits in ["", "1", "0123456789abcdef", "0123456789abcdg", "+123456789abcde"] {
-            assert!(catch_unwind(|| fresh_seeds(digits, "a", 3)).is_err(), "{digits:?}");
-        }
-    }
 }

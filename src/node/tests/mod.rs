@@ -26,20 +26,16 @@ use world::World;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 30;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 12;
 /// Steps with faults in each simulation.
 const STEPS: u64 = 300;
 
 #[test]
 fn a_node_keeps_its_promises_whatever_dies() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "NODE", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "NODE", SEEDS);
     let mut counts = Counts::default();
     for seed in seeds.iter() {
         let (_, of_seed) = life(seed);
-        if !seeds.is_fresh(seed) {
             counts.add(of_seed);
-        }
     }
     println!("{counts:?}");
     let has_all = counts.restored > 0 && counts.set_back > 0;

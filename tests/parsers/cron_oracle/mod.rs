@@ -4,7 +4,7 @@
 //! around a clock change.
 //!
 //! `cargo test --test parsers cron_oracle::` checks a random sample of all zones and clock changes.
-//! `CRON_ORACLE_SEED=n` repeats a printed seed. `make fuzz` checks every change of every zone:
+//! `CRON_ORACLE_SEED=n` draws another sample. `make fuzz` checks every change of every zone:
 //! `CRON_ORACLE_ALL=1 cargo test --release --test parsers cron_oracle:: -- --nocapture`; with
 //! `CRON_ORACLE_CASES=n` it tries n schedules at each instead of a few.
 #![allow(clippy::print_stdout, reason = "a seed that is not shown cannot be replayed")]
@@ -23,7 +23,6 @@ use bellwether::time::Second;
 use bellwether_needs::{Need, has};
 use days::{DAY, seconds, text};
 use schedule::Cron;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tzif::Shifts;
 
 /// Clock changes in these years are checked. The last ones are not listed in the files, but follow
@@ -184,12 +183,8 @@ fn is_all() -> bool {
     std::env::var_os("CRON_ORACLE_ALL").is_some()
 }
 
-/// The seed from the environment, or a new one.
 fn seed() -> u64 {
-    let seed = number("CRON_ORACLE_SEED").unwrap_or_else(|| {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
-        now.as_nanos() as u64
-    });
+    let seed = number("CRON_ORACLE_SEED").unwrap_or(1);
     println!("CRON_ORACLE_SEED={seed} replays this");
     seed
 }

@@ -1,7 +1,7 @@
 //! Random moments, drawn from a seed, for tests that kill processes.
 
 use super::pause;
-use bellwether::rng::Rng;
+use bellwether::rng::{Rng, stable_hash};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ pub(crate) fn wait_for_a_file_beside(data_dir: &Path, longest: Duration) {
     }
 }
 
-/// The seed of one test. It is printed if the test fails, and `SURVIVAL_SEED` repeats it.
+/// The seed of one test. It is fixed unless `SURVIVAL_SEED` is set, and printed if the test fails.
 pub(crate) struct Seed {
     name: String,
     value: u64,
@@ -40,11 +40,8 @@ impl Seed {
     /// The seed of the test `name`.
     pub(crate) fn new(name: &str) -> Self {
         let given = std::env::var("SURVIVAL_SEED").ok();
-        let drawn = || {
-            let since = std::time::SystemTime::UNIX_EPOCH.elapsed().expect("a clock that is set");
-            since.as_nanos() as u64 ^ u64::from(std::process::id()) << 32
-        };
-        let value = given.map_or_else(drawn, |text| text.parse().expect("SURVIVAL_SEED: a number"));
+        let fixed = stable_hash(name.as_bytes());
+        let value = given.map_or(fixed, |text| text.parse().expect("SURVIVAL_SEED: a number"));
         Self { name: name.to_owned(), value, rng: Rng::new(value), has_passed: false }
     }
 

@@ -1,6 +1,7 @@
 //! What agents need to form a cluster on this host: addresses that no other test uses, and a key.
 
-use super::{Agent, Builder, DEADLINE, Seed, isolated, program, wait_until};
+use super::{Agent, Builder, DEADLINE, isolated, program, wait_until};
+use bellwether::rng::Rng;
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write};
 use std::net::{TcpListener, TcpStream};
@@ -21,10 +22,9 @@ pub(crate) struct Net {
 impl Net {
     /// Draws a subnet that no other test has taken, in this process or in another.
     pub(crate) fn draw() -> Self {
-        let mut seed = Seed::new("net");
-        seed.passed();
+        let mut rng = Rng::new(std::process::id().into());
         loop {
-            let [a, b, ..] = seed.rng.next_u64().to_le_bytes();
+            let [a, b, ..] = rng.next_u64().to_le_bytes();
             let name = format!("bellwether-test-net-{a}.{b}");
             let address = SocketAddr::from_abstract_name(name).expect("the name is short");
             match UnixDatagram::bind_addr(&address) {

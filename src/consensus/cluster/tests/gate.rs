@@ -218,7 +218,7 @@ caught! {
 
 /// Prints how many seeds each fault needs. This helps to tune the simulations.
 #[test]
-#[ignore = "a long measurement, which `make sim` runs"]
+#[ignore = "a long measurement, which `make sim-figures` runs"]
 fn measure_the_seeds_that_each_fault_needs() {
     let times = number("SIM_GATE").unwrap_or(1);
     for &fault in ALL {

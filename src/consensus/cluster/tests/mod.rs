@@ -29,8 +29,6 @@ use plan::Plan;
 
 /// How many worlds an ordinary test run simulates.
 const SEEDS: u64 = 150;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 50;
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
@@ -59,7 +57,7 @@ fn report(plan: &Plan, broken: &str) -> ! {
 
 #[test]
 fn no_faults_break_an_invariant() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "SIM", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "SIM", SEEDS);
     let began = Instant::now();
     let mut counts = Counts::default();
     for seed in seeds.iter() {

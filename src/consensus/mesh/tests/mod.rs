@@ -487,7 +487,7 @@ fn founders_wait_for_each_other_and_report_who_is_missing() {
 /// Founders that lose their power, a network that breaks: in the end there is one cluster.
 #[test]
 fn crashing_founders_still_found_one_cluster() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "MESH", 20, 10);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "MESH", 20);
     for seed in seeds.iter() {
         let mut world = World::new(seed);
         (world.loss, world.breaks) = (2 + world.rng.below(9), 5 + world.rng.below(50));

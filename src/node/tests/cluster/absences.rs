@@ -30,8 +30,6 @@ use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, 
 use crate::tests::world::BEGIN;
 
 const SEEDS: u64 = 12;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 4;
 const IS_QUIET: &str = "nobody is woken";
 const RUNS_ONCE: &str = "each daily job runs once";
 const IS_REPORTED: &str = "what outlasts its grace is reported";
@@ -171,7 +169,7 @@ fn rolling_reboot(seed: u64) {
 
 #[test]
 fn a_rolling_reboot_wakes_nobody_and_loses_no_daily_run() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "ABSENCE", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "ABSENCE", SEEDS);
     let failed =
         Vec::from_iter(seeds.iter().filter(|&seed| catch_unwind(|| rolling_reboot(seed)).is_err()));
     assert!(failed.is_empty(), "the seeds {failed:?} fail");

@@ -168,7 +168,7 @@ fn live_through_troubles(seed: u64) -> i64 {
 
 #[test]
 fn no_due_time_is_missed_while_a_node_that_may_run_it_is_able() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CONDITION", 6, 2);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CONDITION", 6);
     for seed in seeds.iter() {
         let longest = live_through_troubles(seed);
         println!("seed {seed}: the latest start is {longest} ms late");

@@ -377,7 +377,7 @@ fn a_restart_with_the_same_files_changes_no_job() {
 
 #[test]
 fn reloads_during_partitions_and_failovers_end_with_the_jobs_of_the_files() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "FILE", 4, 2);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "FILE", 4);
     for seed in seeds.iter() {
         println!("seed {seed}");
         live_through_reloads(seed);

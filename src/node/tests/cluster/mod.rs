@@ -53,19 +53,17 @@ use world::World;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 40;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 12;
 
 #[test]
 fn a_cluster_keeps_its_promises_whatever_dies() {
-    if let Some(seen) = simulate(SEEDS, FRESH_SEEDS, with_recipient) {
+    if let Some(seen) = simulate(SEEDS, with_recipient) {
         seen.assert_enough();
     }
 }
 
 #[test]
 fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() {
-    let Some(Seen { counts, .. }) = simulate(SEEDS / 2, FRESH_SEEDS / 2, with_starts) else {
+    let Some(Seen { counts, .. }) = simulate(SEEDS / 2, with_starts) else {
         return;
     };
     for (what, count, minimum) in [
@@ -99,8 +97,8 @@ fn a_job_with_a_new_parent_follows_each_open_fire_of_that_parent() {
 }
 
 /// Runs the simulations. Returns the counts, if the fixed seeds were among them.
-fn simulate(fixed_count: u64, fresh_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", fixed_count, fresh_count);
+fn simulate(fixed_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", fixed_count);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong = wrong.map(|name| injected_faults::named(&name).expect("a mistake of that name"));
     let _making = Injection::new(wrong);
@@ -114,9 +112,7 @@ fn simulate(fixed_count: u64, fresh_count: u64, world_of: fn(u64) -> World) -> O
             }
             resume_unwind(panic);
         }
-        if !seeds.is_fresh(seed) {
             seen.add(&world);
-        }
     }
     println!("{seen:?}");
     seeds.has_all_fixed().then_some(seen)

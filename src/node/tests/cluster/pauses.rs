@@ -22,8 +22,6 @@ use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
 use crate::tests::world::BEGIN;
 
 const SEEDS: u64 = 10;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 4;
 
 const DEFERS: &str = "a pause starts the same due times as an outage";
 const SKIPS: &str = "a pause that skips starts only the due times around it";
@@ -60,12 +58,11 @@ struct Start {
 
 #[test]
 fn a_pause_starts_the_same_due_times_as_an_outage_unless_it_skips_them() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "PAUSE", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "PAUSE", SEEDS);
     let mut deferred = 0;
     let mut failed = Vec::new();
     for seed in seeds.iter() {
         match catch_unwind(|| History::of(seed).compare()) {
-            Ok(_) if seeds.is_fresh(seed) => {}
             Ok(count) => deferred += count,
             Err(_) => failed.push(seed),
         }

@@ -626,7 +626,7 @@ fn live_through_changes(seed: u64) {
 
 #[test]
 fn the_list_has_exactly_the_refusals_that_the_policies_imply() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "PROBLEM", 4, 2);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "PROBLEM", 4);
     for seed in seeds.iter() {
         live_through_changes(seed);
     }

@@ -26,8 +26,6 @@ use crate::{Input, Recovery};
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 24;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 6;
 const TWICE: &str = "starts before and after the recovery";
 
 /// What a fire is for. A record is known by its index and time, because both clusters use the
@@ -41,16 +39,14 @@ enum Cause {
 
 #[test]
 fn no_due_time_starts_twice_across_a_recovery() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", SEEDS);
     let mut lost_runs = 0;
     let mut lost_records = 0;
     for seed in seeds.iter() {
         println!("seed {seed}");
         let (runs, records) = lose_and_recover(seed);
-        if !seeds.is_fresh(seed) {
             lost_runs += runs;
             lost_records += records;
-        }
     }
     println!("{lost_runs} runs and {lost_records} records were lost");
     let has_lost = lost_runs > 0 && lost_records > 0;

@@ -13,7 +13,7 @@ const RECORDS: usize = 400;
 #[test]
 fn random_steps_and_turns_keep_the_invariants_and_come_to_an_end() {
     let mut waits = BTreeMap::<&str, usize>::new();
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "STEP", 150, 50);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "STEP", 150);
     for seed in seeds.iter() {
         println!("STEP_SEED={seed}");
         let mut rng = Rng::new(seed);

@@ -34,8 +34,7 @@ fn losses() -> Vec<u64> {
 #[test]
 fn all_members_learn_of_a_death_in_time() {
     let count = nodes();
-    // The bound is for a percentile, which the few deaths of a fresh seed may exceed by chance.
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", 1, 0);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", 1);
     let mut slowest = Vec::new();
     for lost in losses() {
         let deaths: Vec<[u64; 5]> =

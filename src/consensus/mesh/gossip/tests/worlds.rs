@@ -6,7 +6,7 @@ use bellwether_base::seeds::Seeds;
 use std::time::Duration;
 
 fn seeds(fixed_count: u64) -> Seeds {
-    Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", fixed_count, 1)
+    Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", fixed_count)
 }
 
 fn seconds(seconds: u64) -> Duration {

@@ -47,7 +47,7 @@ struct History {
 
 #[test]
 fn each_waiting_callback_arrives_once_or_is_reported() {
-    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "WAITING", 24, 6).iter() {
+    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "WAITING", 24).iter() {
         check(seed);
     }
 }

@@ -153,7 +153,7 @@ fn the_calls_of_a_leader_that_never_returns_are_sent_by_other_nodes() {
 
 #[test]
 fn each_callback_arrives_once_unless_its_host_dies_during_the_call() {
-    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "CALLBACK", 12, 4).iter() {
+    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "CALLBACK", 12).iter() {
         check_faults(seed);
     }
 }

@@ -85,7 +85,7 @@ struct Start {
 
 #[test]
 fn no_work_is_lost_repeated_or_outdated() {
-    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "TROUBLE", 24, 6).iter() {
+    for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "TROUBLE", 24).iter() {
         check(seed);
     }
 }

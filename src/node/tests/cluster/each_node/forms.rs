@@ -28,8 +28,6 @@ use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, FATE_SEED, IDLE_CODE};
 use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS, Witness};
 
 const SEEDS: u64 = 48;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 12;
 /// Most histories that may be needed to detect an injected fault.
 const SEARCHED_MAX: u64 = 200;
 
@@ -96,7 +94,7 @@ type OpenWork = BTreeSet<(String, String, String, Option<u64>)>;
 
 #[test]
 fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "FORM", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "FORM", SEEDS);
     let mut counts = BTreeMap::<&str, u64>::new();
     let mut failed = Vec::new();
     for seed in seeds.iter() {
@@ -116,11 +114,9 @@ fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
                 println!("{} ms: {}: {}", message.at, message.event(), message.text());
             }
         }
-        if !seeds.is_fresh(seed) {
             for (what, count) in history.counts {
                 *counts.entry(what).or_default() += count;
             }
-        }
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "the forms differ with the seeds {failed:?}");

@@ -22,8 +22,6 @@ use super::super::plan::Fault;
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, PARAMETER};
 
 const SEEDS: u64 = 36;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 8;
 const WORKS: &str = "a remedy works as printed";
 
 const JOBS: [&str; 3] = ["parent", "child", "other"];
@@ -60,12 +58,11 @@ struct Request {
 
 #[test]
 fn each_recommended_command_works_as_printed() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "REMEDY", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "REMEDY", SEEDS);
     let mut counts = BTreeMap::<String, u64>::new();
     let mut failed = Vec::new();
     for seed in seeds.iter() {
         match catch_unwind(|| History::of(seed).counts) {
-            Ok(_) if seeds.is_fresh(seed) => {}
             Ok(own) => {
                 for (what, count) in own {
                     *counts.entry(what).or_default() += count;

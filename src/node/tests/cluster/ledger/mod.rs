@@ -53,8 +53,6 @@ use work::Work;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 90;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 18;
 /// The least that the fixed seeds must have exercised: about a third of what they do.
 const MINIMUMS: [(&str, u64); 30] = [
     ("due times", 1_000),
@@ -163,7 +161,7 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
 
 #[test]
 fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "LEDGER", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "LEDGER", SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong =
         wrong.map(|name| super::injected_faults::named(&name).expect("a mistake of that name"));
@@ -183,9 +181,6 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
         }
         if seeds.is_replay() {
             audit.print_story();
-        }
-        if seeds.is_fresh(seed) {
-            continue;
         }
         coverage.add(&audit.story, &audit.works, &audit.trial.happenings);
         for (what, count) in audit.balance.counts {

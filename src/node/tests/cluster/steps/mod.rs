@@ -55,7 +55,7 @@ struct Attempts<'a>(Vec<&'a Witness>);
 
 /// Runs the histories of `name`. The fixed ones must have exercised at least the `minimums`.
 fn search(name: &'static str, fixed: u64, live: fn(u64) -> Counts, minimums: &[(&str, u64)]) {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), name, fixed, fixed / 4);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), name, fixed);
     let mut counts = Counts::new();
     let mut failed = Vec::new();
     for seed in seeds.iter() {
@@ -64,11 +64,9 @@ fn search(name: &'static str, fixed: u64, live: fn(u64) -> Counts, minimums: &[(
             failed.push(seed);
             continue;
         };
-        if !seeds.is_fresh(seed) {
             for (what, count) in of_seed {
                 *counts.entry(what).or_default() += count;
             }
-        }
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");

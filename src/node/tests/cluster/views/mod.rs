@@ -28,8 +28,6 @@ use trial::Trial;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 12;
-/// Further ones in CI.
-const FRESH_SEEDS: u64 = 3;
 
 const STAGES: [fn(&mut Trial); 9] = [
     Trial::create_jobs,
@@ -71,7 +69,7 @@ const MINIMUMS: [(&str, u64); 22] = [
 
 #[test]
 fn each_view_tells_what_the_processes_have_done() {
-    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "VIEW", SEEDS, FRESH_SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "VIEW", SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong =
         wrong.map(|name| super::injected_faults::named(&name).expect("a mistake of that name"));
@@ -89,9 +87,6 @@ fn each_view_tells_what_the_processes_have_done() {
         if !trial.complaints.is_empty() {
             println!("VIEW_SEED={seed} fails:\n{}", trial.report());
             failed.push(seed);
-        }
-        if seeds.is_fresh(seed) {
-            continue;
         }
         for (what, count) in trial.seen {
             *seen.entry(what).or_default() += count;
