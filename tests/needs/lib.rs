@@ -46,8 +46,6 @@ pub enum Need {
     UserNamespaces,
     /// A priority that can still be lowered.
     LowerPriority,
-    /// A host whose cron runs, if it has one.
-    NoStoppedCron,
 }
 
 /// Whether the host has all `needs`. Otherwise the calling test counts as skipped.
@@ -116,13 +114,12 @@ impl Need {
             Self::MountNamespaces => "mount namespaces",
             Self::UserNamespaces => "user namespaces",
             Self::LowerPriority => "a niceness below 19",
-            Self::NoStoppedCron => "a running cron, or none",
         }
     }
 
     fn depends_on_user(self) -> bool {
         match self {
-            Self::Program(_) | Self::TimeZones | Self::NoStoppedCron => false,
+            Self::Program(_) | Self::TimeZones => false,
             Self::Root
             | Self::Privileges
             | Self::MountNamespaces
@@ -142,9 +139,6 @@ impl Need {
             Self::MountNamespaces => can_mount_in(unshare_mounts()),
             Self::UserNamespaces => can_mount_in("unshare --map-root-user --mount --net"),
             Self::LowerPriority => niceness() < NICENESS_MAX,
-            Self::NoStoppedCron => {
-                !Path::new("/etc/crontab").exists() || Path::new("/run/crond.pid").exists()
-            }
         }
     }
 }

@@ -254,7 +254,7 @@ fn a_process_gets_neither_the_files_nor_the_variables_of_the_host() {
 fn each_test_starts_its_processes_isolated_from_the_host() {
     let mut grep = isolated("grep");
     grep.args(["-rnE", r"Command::new\(|\.env_clear\(", "--include=*.rs"]);
-    grep.args(["--exclude-dir=common", "--exclude-dir=golden"]);
+    grep.arg("--exclude-dir=common");
     let found = grep.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system")).output();
     let found = found.expect("grep runs");
     let lines = String::from_utf8_lossy(&found.stdout);

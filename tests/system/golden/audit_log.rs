@@ -4,12 +4,11 @@ use super::baselines::{Baseline, EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, T
 use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
-use crate::common::Agent;
+use crate::common::{Agent, isolated};
 use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 fn file(dir: &Path, log: &str) -> PathBuf {
     dir.join(format!("audit/{log}-00000000000000000001.jsonl"))
@@ -25,9 +24,9 @@ fn start(baseline: &Baseline, dir: &Path) -> Agent {
 /// What `bellwether audit verify` prints: the head of the chains, which must be sound.
 #[track_caller]
 fn verify(dir: &Path, args: &[PathBuf]) -> String {
-    let mut command = Command::new(program());
+    let mut command = isolated(program());
     command.args(["audit", "verify"]).args(args);
-    command.env_clear().env("BELLWETHER_ADDR", dir.join("api.sock"));
+    command.env("BELLWETHER_ADDR", dir.join("api.sock"));
     let output = command.output().expect("the program can be started");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("UTF-8")

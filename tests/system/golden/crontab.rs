@@ -2,16 +2,11 @@
 
 use super::baselines::{Baseline, FIFTH, NINTH};
 use super::{agent, program};
-use crate::common::write_program;
-use bellwether_needs::{Need, has};
+use crate::common::{isolated, write_program};
 use std::fs;
-use std::process::Command;
 
 #[test]
 fn a_moved_crontab_agrees_with_its_jobs_until_it_is_changed() {
-    if !has(&[Need::NoStoppedCron]) {
-        return;
-    }
     check_crontab(&FIFTH, "alice");
     check_crontab(&NINTH, "root");
 }
@@ -19,7 +14,7 @@ fn a_moved_crontab_agrees_with_its_jobs_until_it_is_changed() {
 fn check_crontab(baseline: &Baseline, user: &str) {
     let recorded = |name: &str| fs::read_to_string(baseline.path(name)).expect("it was recorded");
     // Only root may check the crontab of another user.
-    let id = Command::new("id").arg("-un").output().expect("it runs");
+    let id = isolated("id").arg("-un").output().expect("it runs");
     let origin = format!("golden:user:{}", String::from_utf8_lossy(&id.stdout).trim());
     let backup = recorded("crontab.backup").replace(&format!("golden:user:{user}"), &origin);
     let agent = agent().flag("--node-name", "golden").start();
@@ -35,8 +30,8 @@ fn check_crontab(baseline: &Baseline, user: &str) {
         (moved.replace("0 3 29", "0 5 29"), 1, "line 4: runs with its old text"),
     ] {
         fs::write(agent.home().join("table"), &table).expect("room");
-        let mut command = Command::new(program());
-        command.args(["migrate", "cron", "--check"]).env_clear();
+        let mut command = isolated(program());
+        command.args(["migrate", "cron", "--check"]);
         command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         command.env("PATH", format!("{}:/usr/bin:/bin", agent.home().display()));
         let output = command.output().expect("the program can be started");

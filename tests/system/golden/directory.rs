@@ -6,13 +6,12 @@ use super::compare::{check, check_answers};
 use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
 use super::{agent, program};
-use crate::common::{Agent, Builder, Client, DEADLINE, wait_until};
+use crate::common::{Agent, Builder, Client, DEADLINE, isolated, wait_until};
 use bellwether_needs::{Need, has, niceness};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
 
 /// A copy of a recorded data directory, private to its owner, as an agent makes it.
@@ -46,7 +45,7 @@ pub(crate) fn journal(verb: &[&str], dir: &Path) -> String {
 /// The same, of another program.
 #[track_caller]
 fn journal_of(program: &Path, verb: &[&str], dir: &Path) -> String {
-    let output = Command::new(program).arg("journal").args(verb).arg(dir).env_clear().output();
+    let output = isolated(program).arg("journal").args(verb).arg(dir).output();
     let output = output.expect("the program can be started");
     assert!(output.status.success(), "{verb:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("UTF-8")

@@ -9,7 +9,7 @@ use super::program;
 use super::witness::{Step, Witness};
 use crate::callbacks::Receivers;
 use crate::callbacks::recipe::Reminder;
-use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
+use crate::common::{Agent, Client, DEADLINE, Net, isolated, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
 use crate::processes::callers::{OpenCalls, processes};
 use crate::survival::audit::{Job, Losses, audit};
@@ -19,7 +19,6 @@ use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -103,8 +102,8 @@ impl Cluster {
                 Key::Shared => net.node(agent, number, &key),
                 Key::None => net.node_without_key(agent, number),
             };
-            let expects = ["--bootstrap-expect", "3"].into_iter().filter(|_| number <= 3);
-            cluster.agents.push(builder.args(expects).launch());
+            let expects: &[&str] = if number <= 3 { &["--bootstrap-expect", "3"] } else { &[] };
+            cluster.agents.push(builder.args(expects.iter().copied()).launch());
             // A released leader may take 20 seconds to notice a node that came during the founding.
             if number >= 3 {
                 for agent in &mut cluster.agents {
@@ -421,8 +420,8 @@ fn the_released_command_line_works_with_this_agent() {
         ("restore jobs.backup", 0, "created"),
         ("run greet -f", 0, "hello\n"),
     ] {
-        let mut command = Command::new(Version::Released.program());
-        command.args(line.split(' ')).current_dir(agent.home()).env_clear();
+        let mut command = isolated(Version::Released.program());
+        command.args(line.split(' ')).current_dir(agent.home());
         command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let output = command.output().expect("it can be started");
         let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");

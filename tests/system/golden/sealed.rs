@@ -6,6 +6,7 @@ use super::compare::check;
 use super::frames::bytes_of;
 use super::noise::ephemeral;
 use super::program;
+use crate::common::isolated;
 use bellwether::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 use bellwether::mesh::seal::{
     Cookies, Handshake, KeyPurpose, Keyring, Keys, NodeIdentity, Opener, Proof, SealError, Sealer,
@@ -14,7 +15,6 @@ use bellwether::mesh::seal::{
 use bellwether::time::Mono;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 const CLUSTER: ClusterId = ClusterId(0x1234);
 
@@ -147,7 +147,7 @@ fn the_key_of_a_worker_follows_from_that_of_the_servers_as_it_did() {
     let file = home.path().join("server.key");
     fs::write(&file, generate([2; 32])).expect("it can be written");
     fs::set_permissions(&file, Permissions::from_mode(0o600)).expect("it is ours");
-    let mut command = Command::new(program());
+    let mut command = isolated(program());
     let made = command.args(["keygen", "--worker", "w1", "--server-key"]).arg(&file).output();
     let made = made.expect("the program can be started");
     check(&FIRST, "worker.key", &String::from_utf8(made.stdout).expect("UTF-8"));
