@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs the part of `make test` that a contributor can wait for before each commit: the unit tests,
-# tidy, one seed of each simulation, and a few system tests. It builds the same programs, so neither
-# command has to build again after the other.
+# tidy, one seed of each simulation, and a few system tests. It builds incrementally, as `cargo test`
+# does, so a small change is soon tested.
 set -eu
 cd "$(dirname "$0")/.."
 . tests/runner.sh
@@ -23,7 +23,7 @@ searches='injected_faults:: _detects_each_fault_ a_recovery_that_catches_up_is_d
 
 # `make test-as-user` needs the record of a whole run.
 record=$logs/record
-build_tests
+build_tests test
 export SEEDS_MAX=1
 
 # shellcheck disable=SC2046,SC2086,SC2216 # as in run.sh

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 . tests/runner.sh
 hide_package
 open_logs
-build_tests
+build_tests suite
 
 # The trials come first. The tests that queue for a browser get a process of their own. The rest is
 # all that these filters do not match.

@@ -50,11 +50,13 @@ test_messages() { grep '"profile":{[^}]*"test":true' "$record/messages"; }
 # built PROGRAM KEY: what Cargo has said about a test program.
 built() { test_messages | grep -F "\"name\":\"$1\"" | values "$2"; }
 
-# Builds all test programs. Lists them in `programs`, and those that only compute in `computing`.
+# build_tests PROFILE: lists all test programs in `programs`, and those that only compute in
+# `computing`.
 build_tests() {
     rm -rf "$record"
     build_began=$(date +%s)
-    "${CARGO:-cargo}" test --locked --no-run --message-format=json-render-diagnostics >"$logs/messages"
+    "${CARGO:-cargo}" test --locked --profile "$1" --no-run --message-format=json-render-diagnostics \
+        >"$logs/messages"
     build_ended=$(date +%s)
     mkdir -p "$record" "$logs/taken"
     cp "$logs/messages" "$record"

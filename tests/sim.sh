@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 . tests/runner.sh
 open_logs
 record=$logs/record
-build_tests
+build_tests suite
 
 seconds=$(($1 * 60))
 export HUNT_FROM="${HUNT_FROM:-$(date +%s)000}"

@@ -38,8 +38,8 @@ run() {
     assignment=$1
     shift
     : >"$logs/skips"
-    env "$assignment" TEST_SKIPS="$logs/skips" "$cargo" test --locked --test system -- "$@" \
-        >"$logs/output" || status=1
+    env "$assignment" TEST_SKIPS="$logs/skips" \
+        "$cargo" test --locked --profile suite --test system -- "$@" >"$logs/output" || status=1
     awk -f tests/results/mark-skips.awk "$logs/skips" "$logs/output"
 }
 

@@ -35,7 +35,7 @@ fn a_node_keeps_its_promises_whatever_dies() {
     let mut counts = Counts::default();
     for seed in seeds.iter() {
         let (_, of_seed) = life(seed);
-            counts.add(of_seed);
+        counts.add(of_seed);
     }
     println!("{counts:?}");
     let has_all = counts.restored > 0 && counts.set_back > 0;

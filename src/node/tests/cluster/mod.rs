@@ -112,7 +112,7 @@ fn simulate(fixed_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
             }
             resume_unwind(panic);
         }
-            seen.add(&world);
+        seen.add(&world);
     }
     println!("{seen:?}");
     seeds.has_all_fixed().then_some(seen)

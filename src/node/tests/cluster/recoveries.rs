@@ -45,8 +45,8 @@ fn no_due_time_starts_twice_across_a_recovery() {
     for seed in seeds.iter() {
         println!("seed {seed}");
         let (runs, records) = lose_and_recover(seed);
-            lost_runs += runs;
-            lost_records += records;
+        lost_runs += runs;
+        lost_records += records;
     }
     println!("{lost_runs} runs and {lost_records} records were lost");
     let has_lost = lost_runs > 0 && lost_records > 0;

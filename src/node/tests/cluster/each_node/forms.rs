@@ -114,9 +114,9 @@ fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
                 println!("{} ms: {}: {}", message.at, message.event(), message.text());
             }
         }
-            for (what, count) in history.counts {
-                *counts.entry(what).or_default() += count;
-            }
+        for (what, count) in history.counts {
+            *counts.entry(what).or_default() += count;
+        }
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "the forms differ with the seeds {failed:?}");

@@ -64,9 +64,9 @@ fn search(name: &'static str, fixed: u64, live: fn(u64) -> Counts, minimums: &[(
             failed.push(seed);
             continue;
         };
-            for (what, count) in of_seed {
-                *counts.entry(what).or_default() += count;
-            }
+        for (what, count) in of_seed {
+            *counts.entry(what).or_default() += count;
+        }
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
