@@ -58,7 +58,8 @@ fn every_view_stays_small_with_many_jobs() {
         ("#/", "failures first"),
     ] {
         tab.load("about:blank");
-        received(&tab);
+        // A request that the last view has sent just before it was left never ends.
+        tab.events("Network.requestWillBeSent");
         let started = Instant::now();
         tab.load(&format!("{}{view}", address(&agent)));
         tab.sees(text);
