@@ -65,14 +65,16 @@ fn the_suspension_of_a_colleague_outlasts_that_of_the_team() {
     }
     let tab = open(&browser, &agent, "#/jobs");
     let colleague = open(&browser, &agent, "#/runs");
-    for (begin, key, end, filter) in [
-        ("Disable", "reason", "Enable", "disabled=true"),
-        ("Silence", "note", "Unsilence", "state=silenced"),
+    // The team's terms are longer. Equal ones would change nothing within the same second.
+    for (begin, length, key, end, filter) in [
+        ("Disable", "1h", "reason", "Enable", "disabled=true"),
+        ("Silence", "30m", "note", "Unsilence", "state=silenced"),
     ] {
         colleague.go("#/jobs/a", "Definition");
         colleague.click(".heading", begin);
         give_reason(&colleague, "DB migration");
-        colleague.eval("document.querySelector('dialog :is([name=for], [name=end])').value = '1h'");
+        let field = "document.querySelector('dialog :is([name=for], [name=end])')";
+        colleague.eval(&format!("{field}.value = '{length}'"));
         colleague.confirm(begin);
         open_for_all(&tab, 4, begin);
         give_reason(&tab, "outage");
