@@ -220,7 +220,9 @@ impl Connection {
     }
 
     fn take(&mut self, length: usize) -> Vec<u8> {
-        self.unread.drain(..length).collect()
+        // Without optimisations, `drain` and `collect` make several calls for each byte.
+        let rest = self.unread.split_off(length);
+        std::mem::replace(&mut self.unread, rest)
     }
 
     fn need(&mut self, max_bytes: usize) -> io::Result<()> {
