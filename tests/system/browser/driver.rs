@@ -17,8 +17,10 @@ use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Instant;
 use tempfile::TempDir;
 
-/// The browser reads commands from descriptor 3 and writes to descriptor 4.
-const START: &str = "exec chromium \"$@\" 3<&0 4>&1 </dev/null >/dev/null";
+/// The browser reads commands from descriptor 3 and writes to descriptor 4. The headless shell is
+/// the same engine without the windows and services of Chromium, and takes less processor time.
+const START: &str = r#"browser=$(command -v chromium-headless-shell) || browser=chromium
+    exec "$browser" "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
 /// The browser must not ask any other host, not even for its own updates.
 const FLAGS: [&str; 9] = [
     "--headless=new",
@@ -150,15 +152,27 @@ impl Chromium {
 
     #[track_caller]
     fn call(&mut self, session: Option<&str>, method: &str, params: Value) -> Value {
+        self.send(session, method, params);
+        self.reply(method)
+    }
+
+    #[track_caller]
+    fn send(&mut self, session: Option<&str>, method: &str, params: Value) {
         self.last_id += 1;
         let mut message = json!({"id": self.last_id, "method": method, "params": params});
         if let Some(session) = session {
             message["sessionId"] = session.into();
         }
-        write!(self.commands, "{message}\0").expect("the browser runs");
+        // `write!` would wake the browser for each token of the JSON.
+        self.commands.write_all(format!("{message}\0").as_bytes()).expect("the browser runs");
+    }
+
+    /// The result of the next command that ends, which is a call of `method`.
+    #[track_caller]
+    fn reply(&mut self, method: &str) -> Value {
         loop {
             let reply = self.messages.recv_timeout(DEADLINE).expect("the browser answers");
-            if reply["id"] != self.last_id {
+            if reply.get("id").is_none() {
                 self.events.push(reply);
                 continue;
             }
@@ -194,11 +208,12 @@ impl Browser {
 
     /// Opens an empty page in a window of its own: what is hidden asks for nothing.
     pub(crate) fn tab(&self) -> Tab<'_> {
-        let target = self.call(
-            None,
-            "Target.createTarget",
-            json!({"url": "about:blank", "newWindow": true, "browserContextId": self.context}),
-        );
+        // Any other window has a toolbar, whose animations cost more than the page.
+        let window = json!({
+            "url": "about:blank", "browserContextId": self.context,
+            "newWindow": true, "windowState": "fullscreen",
+        });
+        let target = self.call(None, "Target.createTarget", window);
         let target = json!({"targetId": target["targetId"], "flatten": true});
         let session = self.call(None, "Target.attachToTarget", target)["sessionId"].clone();
         let session = session.as_str().expect("a session").to_owned();
@@ -320,8 +335,17 @@ impl Tab<'_> {
     #[track_caller]
     pub(crate) fn set_hidden(&self, is_hidden: bool) {
         let window = self.call("Browser.getWindowForTarget", json!({}))["windowId"].clone();
-        let bounds = json!({"windowState": if is_hidden { "minimized" } else { "normal" }});
-        self.call("Browser.setWindowBounds", json!({"windowId": window, "bounds": bounds}));
+        let set = |state: &str| {
+            let bounds = json!({"windowId": window, "bounds": {"windowState": state}});
+            self.call("Browser.setWindowBounds", bounds);
+        };
+        // A window that fills the screen can't be minimized.
+        if self.eval("document.hidden") != is_hidden {
+            set("normal");
+        }
+        if is_hidden {
+            set("minimized");
+        }
         self.wait(&format!("document.hidden === {is_hidden}"));
     }
 
@@ -463,13 +487,16 @@ impl Tab<'_> {
     /// Types `text` on the keyboard.
     #[track_caller]
     pub(crate) fn write(&self, text: &str) {
+        const METHOD: &str = "Input.dispatchKeyEvent";
+        let mut chromium = self.browser.chromium();
+        let session = Some(self.session.as_str());
+        // If each key waited for its reply, the browser would draw a frame for each.
         for key in text.chars() {
-            let key = key.to_string();
-            self.call(
-                "Input.dispatchKeyEvent",
-                json!({"type": "keyDown", "key": key, "text": key}),
-            );
-            self.call("Input.dispatchKeyEvent", json!({"type": "keyUp", "key": key}));
+            chromium.send(session, METHOD, json!({"type": "keyDown", "key": key, "text": key}));
+            chromium.send(session, METHOD, json!({"type": "keyUp", "key": key}));
+        }
+        for _ in 0..2 * text.chars().count() {
+            chromium.reply(METHOD);
         }
     }
 
@@ -496,8 +523,13 @@ impl Tab<'_> {
         kinds.iter().flat_map(|kind| self.events(kind)).collect()
     }
 
-    /// Writes a picture of the page into the folder of the tests.
+    /// Waits until the page is drawn. With `BROWSER_PICTURES`, writes a picture of it into the
+    /// folder of the tests.
     pub(crate) fn shoot(&self, name: &str) {
+        if std::env::var_os("BROWSER_PICTURES").is_none() {
+            self.eval("new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)))");
+            return;
+        }
         let picture = self.call("Page.captureScreenshot", json!({}));
         let picture = from_base64(picture["data"].as_str().expect("a picture")).expect("base64");
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("dashboard");

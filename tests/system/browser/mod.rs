@@ -1,7 +1,7 @@
 //! Tests of the dashboard in a real browser, as people use it.
 //!
-//! Without Chromium they say so and pass, but not in CI. Pictures of all views are in the folder
-//! `tmp/dashboard` of the target directory.
+//! Without Chromium they say so and pass, but not in CI. With `BROWSER_PICTURES=1`, they write
+//! pictures of all views into the folder `tmp/dashboard` of the target directory.
 
 mod access;
 mod actions;
