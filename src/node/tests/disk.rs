@@ -307,7 +307,10 @@ impl Disk {
             }
             if steps < 3 {
                 // The end of the journal may be removed before the new records are written.
-                if let Some(batch) = group.first().filter(|_| steps == 1 && rng.chance(1, 2)) {
+                if let Some(batch) = group.first()
+                    && steps == 1
+                    && rng.chance(1, 2)
+                {
                     self.cut(batch);
                 }
                 break;

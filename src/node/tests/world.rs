@@ -736,7 +736,10 @@ impl World {
 
     /// Checks that a node with a full disk claims no due time, and changes a job only to stop it.
     fn check_decides_nothing_when_full(&self, batch: &Batch) {
-        for raw in batch.records.iter().filter(|_| self.told_full) {
+        if !self.told_full {
+            return;
+        }
+        for raw in &batch.records {
             let record = disk::decode(raw).record;
             let decides = match &record {
                 // A job that was stored just before may have asked for a first run.

@@ -275,7 +275,7 @@ impl World {
             query.insert("consistent");
         }
         let consistent = query.contains("consistent");
-        let sees = self.clients.answered.filter(|_| consistent);
+        let sees = if consistent { self.clients.answered } else { None };
         let mut body = intent.body.clone().into_bytes();
         // Other simulations cover bodies that the leader reads in pieces.
         if path == "/v1/restore" && self.leader() != Some(machine) {

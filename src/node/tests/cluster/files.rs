@@ -449,7 +449,7 @@ fn random_file(rng: &mut Rng, round: u64) -> String {
 
 fn disturb(world: &mut World, rng: &mut Rng) {
     let span = 500 * MS + rng.below(4 * SECOND);
-    let target = world.leader().filter(|_| rng.chance(1, 2));
+    let target = if world.leader().is_some() && rng.chance(1, 2) { world.leader() } else { None };
     let at = target.unwrap_or(rng.below(5) as usize);
     match rng.below(8) {
         0 => world.fault(Fault::Agent(at, span)),

@@ -596,7 +596,8 @@ fn live_through_changes(seed: u64) {
         for (name, &(user, node, is_disabled)) in &jobs {
             let refuses =
                 |at: &usize| node.is_none_or(|it| it == *at) && !policies[*at].contains(&user);
-            let nodes = Vec::from_iter((0..5).filter(refuses).filter(|_| !is_disabled));
+            let nodes =
+                if is_disabled { Vec::new() } else { Vec::from_iter((0..5).filter(refuses)) };
             let shown = listed(&mut world, &format!("/v1/jobs/{name}/why"), "kind");
             assert_eq!(shown.len(), nodes.len().min(1), "seed {seed}, step {step}, {name}");
             for at in nodes {

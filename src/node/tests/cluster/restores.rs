@@ -50,7 +50,10 @@ impl World {
     /// Sends the next piece of a body that the node waits for.
     pub(super) fn send_body(&mut self, at: usize, id: RequestId) {
         let uploads = &mut self.uploads;
-        let rest = uploads.rest.remove(&id.0).filter(|_| uploads.pieces_left > 0);
+        let mut rest = uploads.rest.remove(&id.0);
+        if uploads.pieces_left == 0 {
+            rest = None;
+        }
         uploads.pieces_left = uploads.pieces_left.saturating_sub(1);
         let piece = rest.map(|mut rest| {
             let bytes = rest.drain(..rest.len().min(PIECE)).collect();

@@ -178,8 +178,10 @@ impl Watch {
         // A leader already uses a configuration that is not on its own disk yet.
         let in_force = |machine: &Machine| {
             let consensus = machine.node.as_ref()?.replica.consensus();
-            let is_behind = consensus.config_at() > raw.index;
-            consensus.config().filter(|_| is_behind).map(|config| config.voters.nodes().to_vec())
+            if consensus.config_at() <= raw.index {
+                return None;
+            }
+            consensus.config().map(|config| config.voters.nodes().to_vec())
         };
         let own = voters(raw).unwrap_or_else(|| self.voters.clone());
         let later = machines.iter().filter_map(behind);
@@ -422,7 +424,9 @@ impl Watch {
         self.has_slot(machines, run);
         let retry = self.retries.get(&run).map(|&(_, not_before)| not_before);
         let offset = self.oracle.offset_start(run);
-        if let Some(not_before) = retry.or(offset).filter(|_| !self.steps) {
+        if !self.steps
+            && let Some(not_before) = retry.or(offset)
+        {
             let machine = machines.iter().find(|machine| machine.id == run.node).unwrap();
             let early = not_before.ms_since(machine.clock.read(t).wall);
             assert!(early <= SKEW_MS, "{run} is started {early} ms early");

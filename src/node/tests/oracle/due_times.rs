@@ -20,7 +20,10 @@ const SET_BACK_WAIT_MAX: i64 = 3 * 3_600;
 const COUNT_MAX: u32 = 10_000;
 
 pub(super) fn time_of_at(spec: &Spec) -> Option<Second> {
-    let time = spec.schedule.strip_prefix("@at ").filter(|_| spec.parent_job.is_empty())?;
+    if !spec.parent_job.is_empty() {
+        return None;
+    }
+    let time = spec.schedule.strip_prefix("@at ")?;
     Some(cron::civil::parse_rfc3339(time).unwrap().second())
 }
 
@@ -72,7 +75,10 @@ impl Oracle {
             assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
         }
         self.counts.reruns += u64::from(claim.trigger == FireTrigger::Rerun);
-        let Some(due) = claim.due.filter(|_| claim.trigger != FireTrigger::Rerun) else { return };
+        if claim.trigger == FireTrigger::Rerun {
+            return;
+        }
+        let Some(due) = claim.due else { return };
         assert!(!job.facts.disabled, "a disabled job is not claimed");
         let spec = Spec::from_bytes(&job.spec).unwrap();
         let expected = self.next(job, &spec, job.decided_until);
@@ -251,7 +257,9 @@ impl Oracle {
         };
         assert!(moves, "{}: other edits leave the mark", put.name);
         let expiry = old.disabled_until.map(|until| until.second_rounded_up().plus(-1));
-        if let Some(last) = expiry.filter(|_| mark < expected) {
+        if mark < expected
+            && let Some(last) = expiry
+        {
             self.counts.expiries += 1;
             let expected = last.max(job.updated.second()).max(job.decided_until);
             let is_start = spec.starts_at.is_some_and(|_| mark == start);

@@ -39,10 +39,10 @@ impl Oracle {
     /// Notes the runs of a claim that wait for their offset. Returns false if they do not.
     pub(super) fn await_offsets(&mut self, claim: &Claim, (group, wall): (Index, Wall)) -> bool {
         let spec = self.claimed[&group].clone();
-        let is_due = matches!(claim.trigger, FireTrigger::Schedule | FireTrigger::Catchup);
-        let Some((spread, due)) = spec.spread.zip(claim.due).filter(|_| is_due) else {
+        if !matches!(claim.trigger, FireTrigger::Schedule | FireTrigger::Catchup) {
             return false;
-        };
+        }
+        let Some((spread, due)) = spec.spread.zip(claim.due) else { return false };
         for &node in &claim.targets {
             let name = &self.state.member(node).map_or("", |member| &member.name);
             let hash = stable_hash([&spec.name, "/", name].concat().as_bytes());

@@ -243,7 +243,10 @@ impl<'a> Books<'a> {
     fn check_stops(&mut self, all_works: &[Work]) {
         let story = self.story;
         let job = &story.jobs[self.job];
-        let Some(parent) = job.parent.filter(|_| job.keys.run_on == RunOn::Parent) else { return };
+        if job.keys.run_on != RunOn::Parent {
+            return;
+        }
+        let Some(parent) = job.parent else { return };
         for run in story.runs.iter().filter(|run| run.job == parent && !run.is_former) {
             let last = run.last();
             let waits = story.resumed(span(last.alive.until, story.may_be_open(run).until));
@@ -350,7 +353,8 @@ impl<'a> Books<'a> {
             return;
         }
         let lines = self.lines_of(work);
-        if let Some(node) = job.keys.pinned.filter(|_| job.keys.run_on == RunOn::All)
+        if job.keys.run_on == RunOn::All
+            && let Some(node) = job.keys.pinned
             && !story.shaky.meets(span(work.due.min(work.turn.from), work.turn.until))
             && story.wrong_clocks.is_empty()
             && story.nodes[node].down.around(work.turn).is_some()
@@ -488,7 +492,10 @@ impl<'a> Books<'a> {
     fn check_ranges(&mut self) {
         let story = self.story;
         for line in &self.account.history {
-            let Some(count) = line.count.filter(|_| !self.is_child()) else { continue };
+            if self.is_child() {
+                continue;
+            }
+            let Some(count) = line.count else { continue };
             let is_wrong = |&(when, error_ms): &(Span, i64)| {
                 let believed = span(when.from + error_ms, when.until + error_ms).widened(30_000);
                 // The range may go on after the clock was set right.

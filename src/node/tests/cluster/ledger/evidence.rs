@@ -101,7 +101,7 @@ impl Trial {
             for incident in items(&open).iter().filter(|it| it["job_name"] == name) {
                 let kind = kind_of(&incident["kind"]).expect("a kind");
                 let node = incident["node_name"].as_str().and_then(node_of);
-                let node = node.filter(|_| incident["per_node"] == true);
+                let node = if incident["per_node"] == true { node } else { None };
                 let value = incident["params"][PARAMETER].as_str().map(str::to_owned);
                 incidents.insert((kind, node, value));
             }

@@ -63,7 +63,7 @@ fn end_by_user(story: &Story, job: usize, undone: &Outcome) -> Option<Stamp> {
     if removal.is_some_and(|it| it.index <= undone.at.index) && undone.end != End::Lost {
         return None;
     }
-    let removal = removal.filter(|_| !is_lost_by_removal(story, undone));
+    let removal = if is_lost_by_removal(story, undone) { None } else { removal };
     let acks = story.jobs[job].acks.iter().filter(|ack| ack.seen >= undone.at.index);
     let ends = acks.map(|ack| ack.at).chain(removal.copied());
     Some(ends.filter(|it| it.index > undone.at.index).min().unwrap_or(Stamp::NEVER))

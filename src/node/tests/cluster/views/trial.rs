@@ -131,7 +131,8 @@ impl Trial {
     pub(super) fn try_text(&mut self, at: usize, path: &str) -> Option<String> {
         let who = self.world.intent(at, (Method::Get, path), "");
         let status = self.response_to(&who, 300 * MS)?;
-        self.world.uploads.complete.remove(&who).filter(|_| status == 200)
+        let body = self.world.uploads.complete.remove(&who);
+        if status == 200 { body } else { None }
     }
 
     /// A consistent read, which may fail during the faults.
