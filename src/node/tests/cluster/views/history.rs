@@ -107,8 +107,11 @@ impl Trial {
         journal.note_ends(&mut runs);
         runs.sort_by_key(|run| (run.group, run.attempt));
         let ranges = skips.into_iter().map(Range::of).collect();
-        let has_moved = job.name == PINNED && runs.iter().any(|run| run.node != runs[0].node);
-        let removals = if job.is_per_node() || has_moved { journal.removals } else { Vec::new() };
+        let has_left = |removal: &Removal| {
+            runs.iter().any(|run| run.node != removal.node && run.group < removal.record)
+        };
+        let mut removals = journal.removals;
+        removals.retain(|it| job.is_per_node() || job.name == PINNED && has_left(it));
         let mut history = History {
             job,
             runs: runs.clone(),
