@@ -15,7 +15,7 @@ use bellwether_base::rng::Rng;
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::receiver::Call;
-use super::witness::{ProcessEnd, Witness};
+use super::witness::{Behaviour, ProcessEnd, Witness};
 
 /// No simulated process lasts longer, whatever a clock that was set makes of it.
 const DURATION_MAX_MS: i64 = 150_000;
@@ -59,6 +59,7 @@ pub(super) struct Launcher {
     pub(super) fresh: Vec<RunId>,
     /// What the processes have done whose jobs say how they behave.
     pub(super) witnesses: BTreeMap<RunId, Witness>,
+    pub(super) behaviours: Vec<Behaviour>,
     /// The requests that processes have sent.
     pub(super) calls: BTreeMap<RunId, Call>,
 }
@@ -120,6 +121,7 @@ impl Launcher {
             messages: Vec::new(),
             fresh: Vec::new(),
             witnesses: BTreeMap::new(),
+            behaviours: Vec::new(),
             calls: BTreeMap::new(),
         }
     }
@@ -175,8 +177,10 @@ impl Launcher {
     /// Connects the agent.
     pub(super) fn connect(&mut self) {
         // The agent connects again only after it has noticed the end of the previous connection.
-        let may_come = !self.connected && self.events.is_empty();
-        let Some(alive) = self.alive.as_mut().filter(|_| may_come) else { return };
+        if self.is_connected() {
+            return;
+        }
+        let Some(alive) = &mut self.alive else { return };
         self.connected = true;
         self.commands.clear();
         let mut table = Vec::new();
@@ -338,7 +342,10 @@ impl Launcher {
 
     /// Reports the processes that have begun to execute their program.
     pub(super) fn announce(&mut self) {
-        let Some(alive) = self.alive.as_mut().filter(|_| self.connected) else { return };
+        if !self.connected {
+            return;
+        }
+        let Some(alive) = &mut self.alive else { return };
         for (&run, slot) in &mut alive.table {
             if !slot.told && slot.over.is_none() {
                 slot.told = true;
@@ -364,7 +371,10 @@ impl Launcher {
         if is_delivery(run) {
             return self.deliver(order, rng, now);
         }
-        let witness = Witness::of(&order, now.wall, rng);
+        let mut witness = Witness::of(&order, now.wall, rng);
+        if let Some(witness) = &mut witness {
+            witness.behave(&self.behaviours, self.witnesses.values(), order.timeout_ms);
+        }
         let call = Call::of(&order, now.wall);
         let lasts = witness.as_ref().map(|witness| witness.lasts);
         let lasts = lasts.or(call.as_ref().map(|call| call.lasts)).or(self.lasts);

@@ -6,6 +6,10 @@ use std::time::Duration;
 use bellwether_base::exec::order::{EndCause, ExitStatus, SpawnOrder};
 use bellwether_base::rng::{Rng, stable_hash};
 use bellwether_base::time::Wall;
+use bellwether_cron::civil::parse_rfc3339;
+use serde::{Deserialize, Serialize};
+
+use super::world::BEGIN;
 
 /// The variables: how many of 100 processes fail, the shortest and the longest time that one takes,
 /// and a number that the user increases with each change of them.
@@ -24,6 +28,8 @@ pub(super) const FATE_SEED: &str = "FATE_SEED";
 pub(super) const ENDS: &str = "ENDS";
 /// The name of the parameter that a job may have.
 pub(super) const PARAMETER: &str = "DAY";
+/// How long a process of a script takes unless it has a [`Behaviour`].
+pub(super) const USUAL_MS: u64 = 1_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Witness {
@@ -45,7 +51,23 @@ pub(super) struct Witness {
     pub(super) ended: Option<(Wall, ProcessEnd)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// How the processes of a job behave in a script, whatever their variables say. It concerns only
+/// those that match each key that it has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Behaviour {
+    pub(super) job: String,
+    pub(super) node: Option<String>,
+    /// See [`Witness::due_s`].
+    pub(super) due_s: Option<i64>,
+    /// How many processes of the job the node has started for that due time before.
+    pub(super) earlier: Option<usize>,
+    pub(super) ends: ProcessEnd,
+    pub(super) lasts_ms: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum ProcessEnd {
     Succeeded,
     /// It has found nothing to do.
@@ -94,6 +116,57 @@ impl Witness {
         })
     }
 
+    /// Takes on the last of the `behaviours` that concerns it. `before` are those of its node.
+    pub(super) fn behave<'a>(
+        &mut self,
+        behaviours: &[Behaviour],
+        before: impl Iterator<Item = &'a Self>,
+        timeout_ms: u64,
+    ) {
+        if behaviours.is_empty() {
+            return;
+        }
+        let earlier = before.filter(|other| other.is_same_work(self)).count();
+        let concerns = |it: &&Behaviour| {
+            it.job == self.section()
+                && it.node.as_ref().is_none_or(|node| *node == self.node)
+                && it.due_s.is_none_or(|due_s| due_s == self.due_s())
+                && it.earlier.is_none_or(|count| count == earlier)
+        };
+        if let Some(behaviour) = behaviours.iter().rfind(concerns) {
+            let is_too_long = (1..=behaviour.lasts_ms).contains(&timeout_ms);
+            self.fate = if is_too_long { ProcessEnd::TimedOut } else { behaviour.ends };
+            self.lasts = Duration::from_millis(behaviour.lasts_ms);
+        }
+    }
+
+    /// The behaviour that repeats this process, and no other. `before` are those of its node.
+    pub(super) fn behaviour<'a>(&self, before: impl Iterator<Item = &'a Self>) -> Behaviour {
+        Behaviour {
+            job: self.section().to_owned(),
+            node: Some(self.node.clone()),
+            due_s: Some(self.due_s()),
+            earlier: Some(before.filter(|other| other.is_same_work(self)).count()),
+            ends: self.fate,
+            lasts_ms: self.lasts.as_millis() as u64,
+        }
+    }
+
+    /// The name of its job, without the node that the job of a file has at its end.
+    pub(super) fn section(&self) -> &str {
+        self.job.split_once('.').map_or(&self.job, |(section, _)| section)
+    }
+
+    /// The due time of the first job of its chain, in seconds since the simulation began.
+    pub(super) fn due_s(&self) -> i64 {
+        let due = self.parent_scheduled_for.as_ref().unwrap_or(&self.scheduled_for);
+        (parse_rfc3339(due).expect("a time").0 - BEGIN).div_euclid(1_000)
+    }
+
+    fn is_same_work(&self, other: &Self) -> bool {
+        self.job == other.job && self.due_s() == other.due_s()
+    }
+
     pub(super) fn finish(&mut self, is_killed: bool, at: Wall) -> ProcessEnd {
         let end = if is_killed { ProcessEnd::Killed } else { self.fate };
         self.ended = Some((at, end));
@@ -102,6 +175,19 @@ impl Witness {
 
     pub(super) fn has_succeeded(&self) -> bool {
         matches!(self.ended, Some((_, ProcessEnd::Succeeded)))
+    }
+}
+
+impl Default for Behaviour {
+    fn default() -> Self {
+        Self {
+            job: String::new(),
+            node: None,
+            due_s: None,
+            earlier: None,
+            ends: ProcessEnd::Succeeded,
+            lasts_ms: USUAL_MS,
+        }
     }
 }
 

@@ -36,6 +36,7 @@ mod releases;
 mod restores;
 mod returns;
 mod scenarios;
+mod script;
 mod steps;
 mod tell;
 mod unsynced_ends;

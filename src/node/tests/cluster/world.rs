@@ -16,6 +16,7 @@ use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_cron::one_off_time;
 use bellwether_http::Method;
+use bellwether_job::RunOn;
 use bellwether_notification::NotificationSettings;
 use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::{Record, Servers};
@@ -61,6 +62,7 @@ pub(super) struct World {
     rng: Rng,
     pub(super) snapshot_bytes: u64,
     pub(super) metrics_jobs: usize,
+    pub(super) default_run_on: RunOn,
     /// The time of the next event on each machine, and the same times in order. They are unknown
     /// for machines that have changed since.
     dues: Vec<(u64, Event)>,
@@ -174,6 +176,7 @@ impl World {
             rng,
             snapshot_bytes,
             metrics_jobs: 2,
+            default_run_on: RunOn::All,
             dues: vec![(NEVER, Event::Fault); crew.count()],
             order: BTreeSet::new(),
             touched: Vec::new(),
@@ -487,7 +490,7 @@ impl World {
                 remove_after: machine.remove_after,
                 snapshot_bytes: Some(self.snapshot_bytes),
                 metrics_jobs: self.metrics_jobs,
-                default_run_on: bellwether_job::RunOn::All,
+                default_run_on: self.default_run_on,
                 ..Settings::default()
             },
             name: machine.name.clone(),
@@ -774,7 +777,9 @@ impl World {
             }
             // A late request for a pause, which the client has already given up, may have taken
             // effect.
-            if let Some(leader) = self.leader().filter(|_| self.is_paused()) {
+            if self.is_paused()
+                && let Some(leader) = self.leader()
+            {
                 self.operate(leader, Method::Post, "/v1/unpause".into());
             }
             self.hurry();

@@ -3,6 +3,7 @@
 use super::super::machine::{MS, SECOND};
 use super::super::network::Weather;
 use super::super::plan::Fault;
+use super::actions::Action;
 use super::generator::{Event, between, pick};
 use super::owed::GRID_MS;
 use super::time::span;
@@ -27,8 +28,8 @@ impl Event {
 }
 
 impl Trial {
-    /// Lets a node, the network or the whole cluster fail for some time.
-    pub(super) fn fail(&mut self, event: Event) {
+    /// Draws the node and the duration of a fault.
+    pub(super) fn draw_fault(&mut self, event: Event) {
         let count = self.swarm.nodes;
         let any = self.rng.below(count as u64) as usize;
         let mut at = pick(&mut self.rng, &[any, any, self.swarm.home, self.swarm.last()]);
@@ -43,6 +44,15 @@ impl Trial {
         if self.world.machines[at].is_gone {
             return;
         }
+        let has_two_forms =
+            event == Event::SlowDisk || event == Event::BrokenLink && at >= self.swarm.voters;
+        let is_mild = has_two_forms && self.rng.chance(1, 2);
+        self.act(Action::Fail { event, node: at, ms, other: any, is_mild });
+    }
+
+    /// Lets a node, the network or the whole cluster fail for some time.
+    pub(super) fn fail(&mut self, event: Event, at: usize, ms: i64, other: usize, is_mild: bool) {
+        let count = self.swarm.nodes;
         let now = self.now();
         let lasts = ms as u64 * MS;
         let is_general = matches!(event, Event::LossyNetwork | Event::Blackout);
@@ -57,11 +67,11 @@ impl Trial {
             Event::Freeze => Fault::Pause(at, lasts),
             Event::NoLauncher => Fault::Launcher(at, lasts),
             Event::FullDisk => Fault::Room(at, DiskSpace::Full),
-            Event::SlowDisk if self.rng.chance(1, 2) => Fault::SlowDisk(at, lasts),
+            Event::SlowDisk if is_mild => Fault::SlowDisk(at, lasts),
             Event::SlowDisk => Fault::StuckDisk(at, lasts),
             Event::BrokenLink if at < self.swarm.voters => Fault::Wire(at),
-            Event::BrokenLink if self.rng.chance(1, 2) => Fault::OneWay(at, 0, lasts),
-            Event::BrokenLink | Event::LossyNetwork => Fault::Break(at, any),
+            Event::BrokenLink if is_mild => Fault::OneWay(at, 0, lasts),
+            Event::BrokenLink | Event::LossyNetwork => Fault::Break(at, other),
             Event::Blackout => Fault::All(lasts),
             _ => unreachable!("{event:?} is no fault"),
         };
@@ -114,16 +124,13 @@ impl Trial {
     }
 
     /// The last node goes for good, and is removed after some time.
-    pub(super) fn retire_node(&mut self) {
+    pub(super) fn retire_node(&mut self, removed_after_ms: i64) {
         let at = self.swarm.last();
-        if self.world.machines[at].is_gone {
-            return;
-        }
         let now = self.now();
         self.world.fault(Fault::Machine(at, SECOND));
         self.world.machines[at].is_gone = true;
         self.power_losses.push((at, now));
-        self.agenda.push((now + between(&mut self.rng, 26_000, 50_000), Wish::Remove(at)));
+        self.agenda.push((now + removed_after_ms, Wish::Remove(at)));
     }
 
     /// Restarts the last node under another name.
@@ -139,21 +146,26 @@ impl Trial {
         self.happenings.push(Happening { event: Event::Rename, when, job: None, node: Some(at) });
     }
 
-    /// Sets all clocks wrong, and right again after some time, in which the users do nothing.
-    pub(super) fn confuse_clocks(&mut self, event: Event) {
-        let from = self.now();
+    /// Draws how wrong the clocks are, and for how long.
+    pub(super) fn draw_clocks(&mut self, event: Event) {
         let mut ms = between(&mut self.rng, 3_000, 20_000);
         let error_ms = match event {
             Event::ClockAhead => pick(&mut self.rng, &[30 * HOUR_MS, YEAR_MS]),
             Event::ClockBack => pick(&mut self.rng, &[-45 * MINUTE_MS, -4 * HOUR_MS, -YEAR_MS]),
             _ => pick(&mut self.rng, &[-45 * MINUTE_MS, -45 * MINUTE_MS, -BEGIN]),
         };
+        if error_ms == -BEGIN && self.rng.chance(1, 2) {
+            ms = BELIEF_MS;
+        }
+        self.act(Action::Clocks { event, error_ms, ms });
+    }
+
+    /// Sets all clocks wrong, and right again after some time, in which the users do nothing.
+    pub(super) fn confuse_clocks(&mut self, event: Event, error_ms: i64, ms: i64) {
+        let from = self.now();
         if event == Event::BootInThePast {
             self.world.fault(Fault::All(SECOND));
             self.power_losses.extend((0..self.swarm.nodes).map(|node| (node, from)));
-            if error_ms == -BEGIN && self.rng.chance(1, 2) {
-                ms = BELIEF_MS;
-            }
         }
         self.set_clocks(error_ms);
         self.pass(ms);

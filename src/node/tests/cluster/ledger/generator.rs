@@ -4,6 +4,7 @@
 
 use bellwether_base::rng::Rng;
 use bellwether_cron::civil;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::super::world::Crew;
@@ -25,7 +26,8 @@ pub(super) const OTHER_VALUES: [&str; 4] = ["other", "monday", "friday", "sunday
 macro_rules! listed {
     ($(#[$doc:meta])* $name:ident: $($variant:ident),+) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
         pub(super) enum $name { $($variant),+ }
 
         impl $name {
@@ -49,7 +51,8 @@ listed! {
 }
 
 /// The kind of a simulation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Course {
     /// Frequent jobs meet actions and faults.
     Unattended,
@@ -62,7 +65,8 @@ pub(super) enum Course {
 }
 
 /// What a seed has.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Swarm {
     pub(super) course: Course,
     pub(super) voters: usize,
@@ -71,7 +75,9 @@ pub(super) struct Swarm {
     pub(super) home: usize,
     /// Whether its users ask each pause to skip its due times.
     pub(super) pauses_skip: bool,
-    features: Vec<Feature>,
+    #[serde(skip)]
+    pub(super) features: Vec<Feature>,
+    #[serde(skip)]
     pub(super) events: Vec<Event>,
 }
 

@@ -7,12 +7,14 @@
 //! this with the states and the messages. A third of the simulations only follow a healthy
 //! `routine`.
 //!
-//! `LEDGER_SEEDS=n` runs n simulations, from `LEDGER_FROM` on. `LEDGER_SEED=n` repeats one, and
-//! prints the story of the jobs that break a rule. `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for
-//! the other simulations.
+//! `LEDGER_SEEDS=n` runs n simulations, from `LEDGER_FROM` on. `LEDGER_SEED=n` repeats one. If it
+//! breaks a rule, it prints the story of the jobs, and a shrunk script of its `actions` for
+//! `cases`. `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for the other simulations.
 
+mod actions;
 mod attention;
 mod books;
+mod cases;
 mod catch_up;
 mod chains;
 mod coverage;
@@ -37,6 +39,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bellwether_base::fault::Injection;
 use bellwether_base::seeds::Seeds;
 
+use super::script::{JITTERS, Script};
+use actions::Action;
 pub(super) use attention::{LATE_IS_OVERDUE, SHOWN_IS_UNDONE, UNDONE_IS_SHOWN};
 use attention::{NEEDLESS, UNTOLD};
 use books::Balance;
@@ -46,7 +50,6 @@ pub(super) use books::{
 };
 use coverage::Coverage;
 use evidence::Account;
-use generator::Course;
 use story::{Job, Story};
 use trial::Trial;
 use work::Work;
@@ -100,66 +103,6 @@ struct Audit {
 }
 
 #[test]
-fn the_books_balance_in_rare_cases() {
-    for (seed, case) in [
-        (161, "two fires with the same values fail on one node in reverse order"),
-        (179, "a retry never starts while its fire is open on another node"),
-        (788, "a blackout follows a clock that was ahead"),
-        (1_260, "a pause begins on a full disk, after the last one has expired"),
-        (1_599, "a due time of a clock that was ahead is missed after a success"),
-        (1_739, "a removal loses a parent, and takes away the only node of its child"),
-        (1_792, "the parent has two fires for one due time"),
-        (2_567, "the first due time after `starts_at` is open when the host boots in 1970"),
-    ] {
-        Audit::of(Trial::of(seed, Course::Unattended)).assert_balance(seed, case);
-    }
-}
-
-#[test]
-fn the_books_balance_in_rare_cases_with_an_operator() {
-    for (seed, case) in [
-        (72, "a catch-up closes a due time that was replaced on its other nodes"),
-        (191, "a job is disabled and enabled while its run waits for a lock"),
-        (266, "a barrier is stopped by a miss whose catch-up is missed too"),
-        (431, "a fire begins an alert, and fails on another node after a change of the defaults"),
-        (573, "a rerun repeats a parent whose retry has given way"),
-        (692, "a user reruns a child that has two fires in one second"),
-        (852, "the defaults change between the failures of one fire on two nodes"),
-        (863, "a child that was disabled misses the backfill of its parent"),
-        (879, "a leader restarts after the end of a silence, which has no record"),
-        (923, "a rerun has nothing to do where the first step of a chain has failed"),
-        (1_014, "a child that was disabled misses the rerun of its parent"),
-        (1_052, "a miss is sent while the clock is ahead, beside an older one"),
-        (1_175, "the misses of a clock that was ahead are acknowledged, and then missed again"),
-        (1_316, "a rerun completes a backfill on a node that was drained at the due time"),
-        (1_617, "a backfill moves to another node, and has nothing to do there"),
-        (1_691, "a silence ends, and the incidents of two nodes have the same last fire"),
-        (1_728, "a miss with other values has the same millisecond as the message before it"),
-        (1_955, "a file returns during a pause that defers"),
-        (2_159, "the end of a pause and a release into the queue are decided together"),
-        (2_330, "a backfill replaces the retry of its due time"),
-        (2_493, "a silence has hidden a miss, and ends while the node has announced a stop"),
-        (2_529, "a failure is sent while the clock is behind, after those of other nodes"),
-        (2_697, "two fires of a child share a second, and one is missed"),
-        (2_789, "a leader that distrusts its clock sends a failure together with its recovery"),
-        (2_843, "a failure is sent while the clock is behind the end of a silence"),
-        (4_727, "a child has missed one of its fires in a second, and another one is rerun"),
-        (5_106, "fourteen long runs with other values and reruns wait for each other"),
-        (5_171, "an acknowledgement cancels a catch-up, whose place a child then gets"),
-        (6_197, "the newest due time of a parent is missed on one node, and open on another"),
-        (6_468, "a drained node misses two backfills, and another node's miss is sent in between"),
-        (10_599, "a child is disabled in a pause, in which its parent has not succeeded"),
-        (10_695, "a job is acknowledged between the attempts of an overdue run"),
-        (1_182_874_967, "a clock that was ahead has missed a one-off time, which a pause defers"),
-        (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
-        (1_768_609_247, "a parent is replaced while its agent is away, and fails by itself"),
-        (1_992_155_426, "a job is acknowledged while its run is open on a node that has crashed"),
-    ] {
-        Audit::of(Trial::new(seed)).assert_balance(seed, case);
-    }
-}
-
-#[test]
 fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "LEDGER", SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
@@ -176,11 +119,12 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
             continue;
         };
         if !audit.balance.complaints.is_empty() {
-            audit.print_complaints(seed);
+            audit.print_complaints(&format!("LEDGER_SEED={seed}"));
             failed.push(seed);
         }
         if seeds.is_replay() {
             audit.print_story();
+            audit.print_shrunk();
         }
         coverage.add(&audit.story, &audit.works, &audit.trial.happenings);
         for (what, count) in audit.balance.counts {
@@ -217,6 +161,15 @@ impl Audit {
     fn of(mut trial: Trial) -> Self {
         trial.create_jobs();
         trial.live();
+        Self::after(trial)
+    }
+
+    fn of_script(script: &Script, jitter: u64) -> Self {
+        Self::after(Trial::replay(script, jitter))
+    }
+
+    /// Ends a simulation whose users have acted, and judges it.
+    fn after(mut trial: Trial) -> Self {
         let stopped = trial.calm_down();
         trial.look_at_states();
         let made_up = trial.now();
@@ -235,19 +188,27 @@ impl Audit {
         Self { trial, story, works, accounts, balance }
     }
 
-    fn assert_balance(&self, seed: u64, case: &str) {
-        if !self.balance.complaints.is_empty() {
-            self.print_complaints(seed);
-            self.print_story();
-            panic!("{case}");
-        }
-    }
-
-    fn print_complaints(&self, seed: u64) {
+    fn print_complaints(&self, title: &str) {
         for (rule, cases) in &self.balance.complaints {
             let (job, case) = &cases[0];
             let name = &self.story.jobs[*job].name;
-            println!("LEDGER_SEED={seed} breaks {} times: {rule}\n  {name}: {case}", cases.len());
+            println!("{title} breaks {} times: {rule}\n  {name}: {case}", cases.len());
+        }
+    }
+
+    /// Prints the shortest script that breaks the first of the rules that this simulation breaks.
+    fn print_shrunk(&self) {
+        let Some(rule) = self.balance.complaints.keys().next() else { return };
+        let breaks = |script: &Script| {
+            let breaks_with =
+                |it| Self::of_script(script, it).balance.complaints.contains_key(rule);
+            JITTERS.into_iter().all(breaks_with)
+        };
+        let script = self.trial.script.clone();
+        if breaks(&script) {
+            println!("# {rule}\n{}", script.shrunk::<Action>(breaks));
+        } else {
+            println!("# This depends on the timing, so it is not shrunk: {rule}\n{script}");
         }
     }
 

@@ -4,6 +4,7 @@ use bellwether_base::rng::Rng;
 
 use super::super::machine::{MS, NEVER, SECOND};
 use super::super::plan::Fault;
+use super::actions::Action;
 use super::generator::{Course, Draft, Event, Swarm, between, pick};
 use super::owed::GRID_MS;
 use super::story::{Concurrency, Schedule, Version};
@@ -86,14 +87,14 @@ impl Trial {
                 _ if (SETUP_MS - 2 * GRID_MS..SETUP_MS).contains(&self.now()) => self.deploy(),
                 0 if self.now() > SETUP_MS => self.deploy(),
                 1 if is_up => {
-                    self.world.fault(Fault::Stop(node, SECOND));
+                    self.act(Action::Restart { node });
                     self.chores.push("restarts");
                 }
                 2 if node < self.swarm.voters && self.world.leader() != Some(node) => {
-                    self.world.fault(Fault::Transfer(node));
+                    self.act(Action::HandOver { node });
                     self.chores.push("handovers");
                 }
-                3 | 4 if self.is_scaled() => self.scale(),
+                3 | 4 if self.is_scaled() => self.act(Action::Scale),
                 _ => {}
             }
         }
@@ -112,13 +113,13 @@ impl Trial {
             {
                 version = Version { lasts_min_ms: 0, lasts_max_ms: 300, ..version };
             }
-            self.store(job, version);
+            self.act(Action::Edit { job: self.jobs[job].name.clone(), version });
         }
         self.chores.push("deployments");
     }
 
     /// The last node joins, or leaves while it is idle. A drain of over a minute may be reported.
-    fn scale(&mut self) {
+    pub(super) fn scale(&mut self) {
         let at = self.swarm.last();
         let now = self.now();
         let is_idle = !self.world.machines[at].launcher.has_processes();
@@ -137,9 +138,13 @@ impl Trial {
     }
 
     /// All servers are away until the runs that the workers have begun would be overdue.
-    pub(super) fn lose_servers(&mut self) {
+    pub(super) fn draw_loss_of_servers(&mut self) {
         self.pass(4 * GRID_MS + 2_000 - self.now());
         let ms = between(&mut self.rng, 70_000, 85_000);
+        self.act(Action::LoseServers { ms });
+    }
+
+    pub(super) fn lose_servers(&mut self, ms: i64) {
         for at in 0..self.swarm.voters {
             self.world.fault(Fault::Agent(at, ms as u64 * MS));
         }

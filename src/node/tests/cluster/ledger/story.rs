@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::RunId;
+use serde::{Deserialize, Serialize};
 
 use super::time::{FOREVER, Periods, Span, Track, moment, span};
 use crate::tests::witness::ProcessEnd;
@@ -141,7 +142,8 @@ pub(super) enum End {
     Missed,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Keys {
     pub(super) run_on: RunOn,
     /// The only node that has its tags.
@@ -160,22 +162,29 @@ pub(super) struct Keys {
     pub(super) has_skip_codes: bool,
     pub(super) has_params: bool,
     /// The default of the parameter. Users change it, but only in a job without a schedule.
+    #[serde(skip)]
     pub(super) default: &'static str,
     /// From `starts_at` to `expires_at`.
     pub(super) valid: Option<Span>,
 }
 
-#[derive(Clone, Copy, Debug)]
+/// A script says itself how processes behave, so it has none of the last three fields.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Version {
     pub(super) schedule: Schedule,
     pub(super) concurrency: Concurrency,
     pub(super) catchup: Catchup,
+    #[serde(skip)]
     pub(super) fails_percent: u64,
+    #[serde(skip)]
     pub(super) lasts_min_ms: i64,
+    #[serde(skip)]
     pub(super) lasts_max_ms: i64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Schedule {
     /// At each multiple of this time.
     Every(i64),
@@ -185,14 +194,16 @@ pub(super) enum Schedule {
     Never,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum RunOn {
     Any,
     All,
     Parent,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Concurrency {
     Allow,
     Forbid,
@@ -200,7 +211,8 @@ pub(super) enum Concurrency {
     Replace,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Catchup {
     Latest,
     All,

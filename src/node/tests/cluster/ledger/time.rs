@@ -2,11 +2,13 @@
 //!
 //! All times are in milliseconds since the simulation began, on a clock that is always right.
 
+use serde::{Deserialize, Serialize};
+
 /// A time later than all others, to which durations can still be added.
 pub(super) const FOREVER: i64 = i64::MAX / 4;
 
 /// A period with both its ends, or a moment that lies somewhere in it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Span {
     pub(super) from: i64,
     pub(super) until: i64,

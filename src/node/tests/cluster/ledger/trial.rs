@@ -10,7 +10,9 @@ use serde_json::Value;
 
 use super::super::machine::MS;
 use super::super::plan::Plan;
+use super::super::script::Script;
 use super::super::world::World;
+use super::actions::setup;
 use super::evidence::Sight;
 use super::generator::{Course, Draft, Event, Swarm};
 use super::story::{NOTICE_MS, Node, SLACK_MS, Scope, Version};
@@ -30,6 +32,8 @@ pub(super) struct Trial {
     pub(super) rng: Rng,
     pub(super) swarm: Swarm,
     pub(super) jobs: Vec<Draft>,
+    /// What the generator has done so far.
+    pub(super) script: Script,
     /// Each version that a user has tried to store, by edition.
     pub(super) editions: Vec<Version>,
     /// The requests that were sent, by their name. Some have no effect.
@@ -115,6 +119,10 @@ impl Trial {
         let mut rng = Rng::new(mix(seed ^ 0x1ed6e2));
         let swarm = Swarm::drawn(&mut rng, course);
         let jobs = swarm.jobs(&mut rng);
+        Self::with(swarm, jobs, rng)
+    }
+
+    pub(super) fn with(swarm: Swarm, jobs: Vec<Draft>, mut rng: Rng) -> Self {
         let plan = Plan { steps: swarm.events.iter().any(|it| it.sets_clock()), ..Plan::calm(0) };
         let mut world = World::of(swarm.crew(), plan, Rng::new(rng.next_u64())).without_clients();
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
@@ -136,6 +144,7 @@ impl Trial {
         Self {
             world,
             rng,
+            script: setup(&swarm, &jobs),
             jobs,
             editions: Vec::new(),
             wishes: Vec::new(),

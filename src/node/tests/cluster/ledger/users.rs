@@ -6,6 +6,7 @@ use bellwether_job::node_files::{NodeFile, NodeFiles};
 use serde_json::{Value, json};
 
 use super::super::machine::Machine;
+use super::actions::Action;
 use super::generator::{ACTIVE_MS, Draft, Event, between, pick, time_text};
 use super::generator::{Course, DEFAULT_VALUE, OTHER_VALUES};
 use super::owed::GRID_MS;
@@ -47,7 +48,7 @@ impl Trial {
             return self.follow_routine();
         }
         if self.swarm.course == Course::Slow && self.rng.chance(1, 2) {
-            self.lose_servers();
+            self.draw_loss_of_servers();
         }
         let faults: Vec<Event> =
             self.swarm.events.iter().copied().filter(|event| event.is_fault()).collect();
@@ -66,10 +67,10 @@ impl Trial {
             let is_calm = self.nodes.iter().all(|node| !node.shaky.meets(span(now - 6_000, now)));
             if !faults.is_empty() && self.rng.chance(1, if is_calm { 14 } else { 120 }) {
                 let fault = pick(&mut self.rng, &faults);
-                self.fail(fault);
+                self.draw_fault(fault);
             } else if !actions.is_empty() && self.rng.chance(1, 6) {
                 let action = pick(&mut self.rng, &actions);
-                self.act(action);
+                self.draw_action(action);
                 end += (self.now() - now - 20_000).max(0);
             }
         }
@@ -79,6 +80,7 @@ impl Trial {
     /// the schedules were ended.
     pub(super) fn calm_down(&mut self) -> i64 {
         let now = self.now();
+        self.note(&Action::End);
         self.world.stop_faults();
         for until in &mut self.sick_until {
             *until = now.min(*until);
@@ -108,6 +110,7 @@ impl Trial {
         let ends = self.happenings.iter().filter(|it| !it.event.is_fault()).map(|it| it.when.until);
         self.pass((ends.max().unwrap_or(0) - self.now()).max(0) + 12_000);
         let stopped = self.now();
+        self.end_behaviours();
         for job in 0..self.jobs.len() {
             let old = self.jobs[job].version;
             let schedule = Schedule::Never;
@@ -135,7 +138,7 @@ impl Trial {
         }
     }
 
-    fn act(&mut self, event: Event) {
+    fn draw_action(&mut self, event: Event) {
         let job = self.rng.below(self.jobs.len() as u64) as usize;
         let node = self.rng.below(self.swarm.nodes as u64) as usize;
         let node = pick(&mut self.rng, &[node, self.swarm.home]);
@@ -143,42 +146,45 @@ impl Trial {
         let most_s = pick(&mut self.rng, &[4, 12, 30]);
         let end = (now / 1_000 + between(&mut self.rng, 2, most_s)) * 1_000;
         let is_root = self.jobs[job].parent.is_none();
+        let name = self.jobs[job].name.clone();
         let lasts = |it: &&Happening| it.event == event && it.when.until + 5_000 > now;
         let is_repeated = self.happenings.iter().any(|it| lasts(&it));
         let is_first = !self.happenings.iter().any(|it| it.event.sets_clock());
         match event {
             Event::Rerun => {
                 let most = pick(&mut self.rng, &[1, 6]);
-                if self.rerun_lacking(job, most) == 0 && is_root {
-                    self.rerun_skipped(job);
-                }
+                self.act(Action::Rerun { job: name, most });
             }
             Event::Backfill if is_root => self.backfill(job),
             Event::ManualRun => self.run_manually(job),
-            Event::Kill => self.kill(),
-            Event::Ack => self.wish_for(event, Wish::Ack(job), now, None),
+            Event::Kill => self.draw_kill(),
+            Event::Ack => self.act(Action::Ack { job: name }),
             Event::Edit => self.edit(job),
             Event::Recreation if !is_repeated && self.jobs[job].keys.is_from_file => {
-                self.remove_file(end + 5_000);
+                // The model does not know what a wrong clock makes of the time in between.
+                if !self.swarm.events.iter().any(|event| event.sets_clock()) {
+                    self.act(Action::RemoveFile { until_ms: end + 5_000 });
+                }
             }
-            Event::Recreation if !is_repeated => self.recreate(job),
-            Event::Removal if self.rng.chance(1, 2) => self.retire_node(),
-            Event::Rename => self.rename_node(),
-            _ if event.sets_clock() && is_first && now > 25_000 => self.confuse_clocks(event),
+            Event::Recreation if !is_repeated => self.act(Action::Recreate { job: name }),
+            Event::Removal if self.rng.chance(1, 2) => {
+                if !self.world.machines[self.swarm.last()].is_gone {
+                    let removed_after_ms = between(&mut self.rng, 26_000, 50_000);
+                    self.act(Action::Retire { removed_after_ms });
+                }
+            }
+            Event::Rename => self.act(Action::Rename),
+            _ if event.sets_clock() && is_first && now > 25_000 => self.draw_clocks(event),
             _ if is_repeated => {}
-            Event::Disable => {
-                self.wish_for(event, Wish::Disable(job, None), end, Some(Wish::Enable(job)));
+            Event::Disable | Event::TimedDisable => {
+                let is_timed = event == Event::TimedDisable;
+                self.act(Action::Disable { job: name, until_ms: end, is_timed });
             }
-            Event::TimedDisable => self.wish_for(event, Wish::Disable(job, Some(end)), end, None),
-            Event::Pause => self.wish_for(event, Wish::Pause(None), end, Some(Wish::Unpause)),
-            Event::TimedPause => self.wish_for(event, Wish::Pause(Some(end)), end, None),
-            Event::Silence => {
-                self.wish_for(event, Wish::Silence(job, end + 15_000), end + 15_000, None);
+            Event::Pause | Event::TimedPause => {
+                self.act(Action::Pause { until_ms: end, is_timed: event == Event::TimedPause });
             }
-            Event::Drain => {
-                let undo = Some(Wish::Drain(node, false));
-                self.wish_for(event, Wish::Drain(node, true), end + 10_000, undo);
-            }
+            Event::Silence => self.act(Action::Silence { job: name, until_ms: end + 15_000 }),
+            Event::Drain => self.act(Action::Drain { node, until_ms: end + 10_000 }),
             _ => {}
         }
     }
@@ -196,8 +202,8 @@ impl Trial {
         if let Some(job) = self.jobs.iter().position(Draft::is_manual) {
             self.run_manually(job);
             if self.rng.chance(1, 15) {
-                self.jobs[job].keys.default = pick(&mut self.rng, &OTHER_VALUES);
-                self.store(job, self.jobs[job].version);
+                let value = pick(&mut self.rng, &OTHER_VALUES).to_owned();
+                self.act(Action::NewDefault { job: self.jobs[job].name.clone(), value });
                 self.chores.push("new defaults");
             }
         }
@@ -218,12 +224,12 @@ impl Trial {
                 _ if self.jobs[job].is_manual() && self.rng.chance(1, 4) => DEFAULT_VALUE,
                 _ => pick(&mut self.rng, &OTHER_VALUES),
             };
-            self.wish_for(Event::ManualRun, Wish::Run(job, value), now, None);
+            self.act(Action::Run { job: self.jobs[job].name.clone(), value: value.to_owned() });
         }
     }
 
     /// Requests something that lasts until `end`, when the user requests `undo`.
-    fn wish_for(&mut self, event: Event, wish: Wish, end: i64, undo: Option<Wish>) {
+    pub(super) fn wish_for(&mut self, event: Event, wish: Wish, end: i64, undo: Option<Wish>) {
         let when = span(self.now(), end);
         let node = if let Wish::Drain(node, _) = wish { Some(node) } else { None };
         self.happenings.push(Happening { event, when, job: wish.job(), node });
@@ -318,7 +324,7 @@ impl Trial {
 
     fn edit(&mut self, job: usize) {
         let version = self.swarm.edited(&mut self.rng, &self.jobs[job]);
-        self.store(job, version);
+        self.act(Action::Edit { job: self.jobs[job].name.clone(), version });
     }
 
     pub(super) fn store(&mut self, job: usize, version: Version) {
@@ -337,7 +343,7 @@ impl Trial {
         }
     }
 
-    fn recreate(&mut self, job: usize) {
+    pub(super) fn recreate(&mut self, job: usize) {
         let is_parent = self.jobs.iter().any(|other| other.parent == Some(job));
         if is_parent || !self.wish(Wish::Delete(job)) {
             return;
@@ -349,11 +355,7 @@ impl Trial {
         self.follow_agenda();
     }
 
-    /// The model does not know what a wrong clock makes of the time in between.
-    fn remove_file(&mut self, until: i64) {
-        if self.swarm.events.iter().any(|event| event.sets_clock()) {
-            return;
-        }
+    pub(super) fn remove_file(&mut self, until: i64) {
         let when = span(self.now(), until);
         let node = Some(self.swarm.home);
         self.happenings.push(Happening { event: Event::Recreation, when, job: None, node });
@@ -383,6 +385,12 @@ impl Trial {
         machine.files = Some(files.clone());
         if machine.paused_until <= self.world.t {
             self.world.input(at, Input::Files(files));
+        }
+    }
+
+    pub(super) fn rerun(&mut self, job: usize, most: usize) {
+        if self.rerun_lacking(job, most) == 0 && self.jobs[job].parent.is_none() {
+            self.rerun_skipped(job);
         }
     }
 
@@ -424,24 +432,33 @@ impl Trial {
         let past: Vec<i64> = past.collect();
         let first = past.len().saturating_sub(between(&mut self.rng, 1, 6) as usize);
         for &at in past[first..].iter().take(between(&mut self.rng, 1, 3) as usize) {
-            let wish = Wish::Rerun { job, at, scope: Scope::All, id: None };
-            self.wish_for(Event::Backfill, wish, self.now(), None);
+            self.act(Action::Backfill { job: self.jobs[job].name.clone(), due_ms: at });
         }
     }
 
-    fn kill(&mut self) {
-        let Some(open) = self.get("/v1/busy?output_size_limit=0") else { return };
-        let open: Vec<&Value> = items(&open).iter().collect();
+    fn draw_kill(&mut self) {
+        let mut open = self.open_runs();
         if open.is_empty() {
             return;
         }
-        let run = pick(&mut self.rng, &open);
+        let run = open.swap_remove(self.rng.below(open.len() as u64) as usize);
         let job = (0..self.jobs.len()).find(|&job| run["job_name"] == self.name_of(job));
-        let due = time_of(&run["parent_scheduled_for"]).or(time_of(&run["scheduled_for"]));
-        if let (Some(job), Some(due), Some(id)) = (job, due, run["id"].as_str()) {
-            let wish = Wish::Kill { job, id: id.to_owned(), due };
-            self.wish_for(Event::Kill, wish, self.now(), None);
+        if let Some(job) = job {
+            let node = run["node_name"].as_str().map(str::to_owned);
+            let name = self.jobs[job].name.clone();
+            self.note(&Action::Kill { job: name, node, due_ms: Some(chain_due_of(&run)) });
+            self.kill(job, &run);
         }
+    }
+
+    pub(super) fn open_runs(&mut self) -> Vec<Value> {
+        self.get("/v1/busy?output_size_limit=0").map_or(Vec::new(), |open| items(&open).to_vec())
+    }
+
+    pub(super) fn kill(&mut self, job: usize, run: &Value) {
+        let id = run["id"].as_str().expect("an ID").to_owned();
+        let wish = Wish::Kill { job, id, due: chain_due_of(run) };
+        self.wish_for(Event::Kill, wish, self.now(), None);
     }
 
     fn wait_until_idle(&mut self) {
@@ -479,6 +496,11 @@ impl Wish {
 
 pub(super) fn items(list: &Value) -> &[Value] {
     list.as_array().unwrap_or_else(|| panic!("this is no list: {list}"))
+}
+
+/// The due time of the first job in the chain of `run`.
+pub(super) fn chain_due_of(run: &Value) -> i64 {
+    time_of(&run["parent_scheduled_for"]).or(time_of(&run["scheduled_for"])).expect("a due time")
 }
 
 pub(super) fn time_of(value: &Value) -> Option<i64> {
