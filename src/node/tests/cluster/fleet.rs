@@ -88,9 +88,13 @@ impl Fleet {
         path: &str,
         body: &Value,
     ) -> (u16, String) {
+        self.send(method, path, if body.is_null() { String::new() } else { body.to_string() })
+    }
+
+    /// The same for a request that need not be JSON either.
+    pub(super) fn send(&mut self, method: Method, path: &str, body: String) -> (u16, String) {
         self.world.run_to("a leader", |world| world.leader().is_some());
         let at = self.world.leader().expect("there is a leader");
-        let body = if body.is_null() { String::new() } else { body.to_string() };
         let who = match method {
             Method::Get => self.world.intent(at, (method, path), ""),
             _ => self.world.operate_with(at, (method, path.to_owned()), body),

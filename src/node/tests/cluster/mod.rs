@@ -23,6 +23,7 @@ mod flapping;
 mod fleet;
 mod health;
 mod injected_faults;
+mod laws;
 mod ledger;
 mod machine;
 mod network;
