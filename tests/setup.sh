@@ -20,6 +20,7 @@ openssl openssl
 jq jq
 nginx-light nginx
 chromium chromium
+chromium-headless-shell chromium-headless-shell
 prometheus prometheus promtool
 prometheus-alertmanager prometheus-alertmanager
 faketime faketime
