@@ -3,7 +3,6 @@
 # machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
 # tried. Runs in the machine of machine.sh, whose argument is the number of reboots so far.
 # The package of f2510e77 has bellwether.conf and launcher.conf, so its erase renames these files.
-# Its launcher cannot pass its jobs on.
 # needs: PACKAGE=rpm RELEASED=8f731b79,f2510e77 MACHINE_PACKAGES=rpm
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
@@ -86,7 +85,8 @@ saved_settings() {
 }
 
 upgrade() {
-    step "an upgrade from the released version keeps the settings"
+    step "an upgrade from the released version keeps the jobs that run, and misses no due time"
+    local launcher
     install_package released.rpm
     echo 'http-addr = 127.0.0.1:4445' >>$etc/bellwether.conf
     echo 'users = admin' >>$etc/launcher.conf
@@ -94,41 +94,24 @@ upgrade() {
     is_ready
     job as-admin '"schedule": "@manually", "command": "id -un", "run_as_user": "admin"'
     job long '"schedule": "@manually", "command": "echo start; until [ -e /tmp/go ]; do sleep 1; done; echo end"'
-    settings >/root/settings
-    case $(rpm -q --queryformat '%{VERSION}' bellwether) in
-        0.4.*) upgrade_with_restart ;;
-        *) upgrade_under_jobs ;;
-    esac
-    check "it is still enabled" systemctl is-enabled bellwether bellwether-launcher
-    has_old_settings
-}
-
-upgrade_with_restart() {
-    touch /tmp/go
-    check "a job" succeeds_with end long
-    check "upgrade" rpm -U --nodeps new.rpm
-    check "restart" systemctl restart bellwether-launcher bellwether
-    is_ready
-}
-
-upgrade_under_jobs() {
-    step "it keeps the jobs that run, and misses no due time"
-    local launcher
     # shellcheck disable=SC2016 # the job expands it
     job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 10 "it runs" has long '"state":"running"'
     launcher=$(property bellwether-launcher MainPID)
+    settings >/root/settings
     check "upgrade" rpm -U --nodeps new.rpm
     is_ready
     until_true 10 "the new launcher" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
     check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
+    check "it is still enabled" systemctl is-enabled bellwether bellwether-launcher
     touch /tmp/go
     until_true 30 "the job ends" has long '"state":"succeeded"'
     check "its output" has long 'start.nend'
     check "disable" bellwether job disable tick
     sleep 3
     each_second_once /tmp/due
+    has_old_settings
 }
 
 reinstallation() {

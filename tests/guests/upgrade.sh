@@ -1,7 +1,7 @@
 #!/bin/bash
 # An upgrade from an earlier version while jobs run, a chain and a roll are open and callbacks wait,
 # in the machine of machine.sh. The directory has released.deb and new.deb.
-# In f2510e77, the settings and the policy are conffiles. Its launcher cannot pass its jobs on.
+# In f2510e77, the settings and the policy are conffiles.
 # needs: RELEASED=8f731b79,f2510e77
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
@@ -25,57 +25,7 @@ start() {
     until_true 10 "$1 runs" has "$1" '"state":"running"'
 }
 
-upgrade_under_jobs() {
-    local launcher
-    job endless '"schedule": "@manually", "command": "sleep 1005 & wait"'
-    # shellcheck disable=SC2016 # the job expands it
-    job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
-    start long
-    start endless
-    touch /srv/hold-upload /srv/hold-restart
-    start_chain_and_roll
-    until_true 30 "the chain and the roll are open" has_steps 'dump upload restart'
-    order_callbacks 127.0.0.1:9000 2
-    launcher=$(property bellwether-launcher MainPID)
-
-    step "upgrade: the launcher becomes the new program, and keeps its jobs"
-    check "upgrade" dpkg -i new.deb
-    check "the settings are untouched" diff /root/settings <(settings)
-    until_true 20 "the agent is ready" bellwether status --quiet
-    until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
-    check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
-    check "reload" systemctl reload bellwether-launcher
-    check "the same process" test "$(property bellwether-launcher MainPID)" = "$launcher"
-    check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 2000000
-    touch /tmp/go
-    until_true 30 "the job ends" has long '"state":"succeeded"'
-    check "its output" has long 'bellwether-job.nend'
-    check "the chain and the roll are still open" has_steps 'dump upload restart'
-    rm /srv/hold-*
-    until_true 30 "all steps run once" has_steps 'dump upload clean report restart'
-    until_true 30 "the roll ends" has restart '"state":"succeeded"'
-    each_callback_arrives_once
-    check "no step runs again" has_steps 'dump upload clean report restart'
-    sent_nothing cat /srv/messages
-    check "kill" bellwether kill endless
-    until_true 30 "it is killed" has endless '"state":"killed"'
-    check "with all its processes" fails grep -qsazx 1005 /proc/[0-9]*/cmdline
-    check "disable" bellwether job disable tick
-    sleep 3
-    each_second_once /tmp/due
-    check "delete" bellwether api DELETE /v1/jobs/tick
-}
-
-upgrade_with_restart() {
-    step "upgrade: the launcher is restarted"
-    touch /tmp/go
-    check "a job" timeout 30 bellwether run -f long
-    check "upgrade" dpkg -i new.deb
-    check "the settings are untouched" diff /root/settings <(settings)
-    check "restart" systemctl restart bellwether-launcher bellwether
-    until_true 20 "the agent is ready" bellwether status --quiet
-    check "the history is kept" has long 'bellwether-job.nend'
-}
+has_rolls() { dpkg --compare-versions "$(dpkg-deb -f released.deb Version)" ge 0.8; }
 
 step "the released version runs jobs"
 check "install" dpkg -i released.deb
@@ -90,10 +40,49 @@ check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
 step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
 job long '"schedule": "@manually", "command": "id -un; until [ -e /tmp/go ]; do sleep 1; done; echo end"'
-case $(dpkg-deb -f released.deb Version) in
-    0.4.*) upgrade_with_restart ;;
-    *) upgrade_under_jobs ;;
-esac
+job endless '"schedule": "@manually", "command": "sleep 1005 & wait"'
+# shellcheck disable=SC2016 # the job expands it
+job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
+start long
+start endless
+if has_rolls; then
+    touch /srv/hold-upload /srv/hold-restart
+    start_chain_and_roll
+    until_true 30 "the chain and the roll are open" has_steps 'dump upload restart'
+fi
+order_callbacks 127.0.0.1:9000 2
+launcher=$(property bellwether-launcher MainPID)
+
+step "upgrade: the launcher becomes the new program, and keeps its jobs"
+check "upgrade" dpkg -i new.deb
+check "the settings are untouched" diff /root/settings <(settings)
+until_true 20 "the agent is ready" bellwether status --quiet
+until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
+check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
+check "reload" systemctl reload bellwether-launcher
+check "the same process" test "$(property bellwether-launcher MainPID)" = "$launcher"
+check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 2000000
+touch /tmp/go
+until_true 30 "the job ends" has long '"state":"succeeded"'
+check "its output" has long 'bellwether-job.nend'
+if has_rolls; then
+    check "the chain and the roll are still open" has_steps 'dump upload restart'
+    rm /srv/hold-*
+    until_true 30 "all steps run once" has_steps 'dump upload clean report restart'
+    until_true 30 "the roll ends" has restart '"state":"succeeded"'
+fi
+each_callback_arrives_once
+if has_rolls; then
+    check "no step runs again" has_steps 'dump upload clean report restart'
+fi
+sent_nothing cat /srv/messages
+check "kill" bellwether kill endless
+until_true 30 "it is killed" has endless '"state":"killed"'
+check "with all its processes" fails grep -qsazx 1005 /proc/[0-9]*/cmdline
+check "disable" bellwether job disable tick
+sleep 3
+each_second_once /tmp/due
+check "delete" bellwether api DELETE /v1/jobs/tick
 
 step "a job that searches a response"
 check "create" bellwether api /v1/jobs -d '{"name": "request", "schedule": "@manually",

@@ -194,6 +194,7 @@ impl Service {
         let callers = Vec::from_iter(self.callers.iter().filter_map(CallerProcess::save));
         UpgradeState {
             header: Header {
+                format: UpgradeState::FORMAT,
                 callers,
                 kills_leftovers: self.table.kills_leftovers.iter().copied().collect(),
                 leftovers: self.leftovers.runs.clone().into_iter().collect(),

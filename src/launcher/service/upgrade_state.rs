@@ -19,6 +19,9 @@ use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
 use crate::table::slot::RunSlot;
 
+/// The format that a launcher of 0.7.0 writes while no call is open.
+const FORMAT_WITHOUT_CALLERS: u32 = 3;
+
 /// The state that a launcher passes on in an upgrade.
 #[derive(Debug)]
 pub struct UpgradeState {
@@ -59,9 +62,11 @@ fields!(UpgradeState {
     trailer,
 });
 
-/// The beginning of the state. Its bytes begin with [`UpgradeState::FORMAT`].
+/// The beginning of the state.
 #[derive(Debug)]
 pub(crate) struct Header {
+    /// [`UpgradeState::FORMAT`], or [`FORMAT_WITHOUT_CALLERS`].
+    pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
     pub(crate) leftovers: Vec<(RunId, RunWithLeftovers)>,
     pub(crate) callers: Vec<SavedCaller>,
@@ -69,15 +74,21 @@ pub(crate) struct Header {
 
 impl Codec for Header {
     fn encode(&self, out: &mut Encoder) {
-        out.put(&UpgradeState::FORMAT);
-        out.put(&self.kills_leftovers).put(&self.leftovers).put(&self.callers);
+        out.put(&self.format).put(&self.kills_leftovers).put(&self.leftovers);
+        if self.format != FORMAT_WITHOUT_CALLERS {
+            out.put(&self.callers);
+        }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        if input.u32()? != UpgradeState::FORMAT {
+        let format = input.get()?;
+        if ![FORMAT_WITHOUT_CALLERS, UpgradeState::FORMAT].contains(&format) {
             return Err(DecodeError::Invalid("number of its format"));
         }
-        Ok(Self { kills_leftovers: input.get()?, leftovers: input.get()?, callers: input.get()? })
+        let kills_leftovers = input.get()?;
+        let leftovers = input.get()?;
+        let callers = if format == FORMAT_WITHOUT_CALLERS { Vec::new() } else { input.get()? };
+        Ok(Self { format, kills_leftovers, leftovers, callers })
     }
 }
 
@@ -149,9 +160,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_format_4_is_read() {
+    fn only_the_formats_3_and_4_are_read() {
         for (format, lists, is_read) in
-            [(3u32, 2, false), (3, 3, false), (4, 3, true), (5, 3, false)]
+            [(2u32, 0, false), (2, 2, false), (3, 2, true), (4, 3, true), (5, 3, false)]
         {
             let bytes = [format.to_bytes(), vec![0; 4 * lists]].concat();
             assert_eq!(Header::from_bytes(&bytes).is_ok(), is_read, "{format}");

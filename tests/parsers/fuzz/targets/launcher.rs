@@ -124,7 +124,7 @@ pub(crate) fn launcher_policy(bytes: &[u8]) {
 /// accepted.
 pub(crate) fn launcher_upgrade(bytes: &[u8]) {
     if decode_canonical::<UpgradeState>(bytes).is_some() {
-        assert!(bytes.starts_with(&UpgradeState::FORMAT.to_le_bytes()));
+        assert!((3..=UpgradeState::FORMAT).any(|format| bytes.starts_with(&format.to_le_bytes())));
         assert!(UpgradeState::from_bytes(&bytes[..bytes.len() - 1]).is_err());
     }
 }
