@@ -155,11 +155,12 @@ fn a_receiver_that_is_down_for_all_gets_hardly_more_calls() {
     assert!(count(None) <= 400 + 2 * 8);
 }
 
-/// The events about standing problems, if a callback is due every ten seconds for `minutes`.
+/// The events about standing problems, if a callback is due every five seconds for `minutes`.
+/// A third of the calls go to `n2`, at random, and only they can show its problem.
 fn problem_events(query: &str, minutes: u64, has_failover: bool) -> Vec<(String, u64)> {
     let mut fleet = cluster(3, 0, 32, 1);
-    for number in 0..6 * minutes {
-        let keys = json!({"schedule": schedule(DUE + 10 * number), "start_deadline": "1h"});
+    for number in 0..12 * minutes {
+        let keys = json!({"schedule": schedule(DUE + 5 * number), "start_deadline": "1h"});
         add(&mut fleet, &format!("c{number:03}"), "shop", query, &keys);
     }
     fleet.pass_until(1_000 * (DUE + 8 * 60));
