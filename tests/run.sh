@@ -31,9 +31,11 @@ timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_vari
         run system-trials 0 system --test-threads $((cores * 2)) $trials |
             run system-timers 0 system --test-threads 5 $timers
         run system-heavy 0 system --test-threads 1 $heavy
+        run system-rest 0 system --test-threads $((cores * 4)) $(skip $trials $timers $browser)
+        # Linux shares the processors among sessions. Each agent has one, and so has a whole browser,
+        # which would miss its deadlines beside the agents of the rest.
         # Three browsers run. A test passes its browser on only if another one waits for it.
-        run system-browser 0 system --test-threads 5 $browser $(skip $trials $heavy) |
-            run system-rest 0 system --test-threads $((cores * 4)) $(skip $trials $timers $browser)
+        run system-browser 0 system --test-threads 5 $browser $(skip $trials $heavy)
     } |
         run_each 0 "$waiting" |
         run_each 19 "$computing" |
