@@ -16,7 +16,7 @@ use super::{ledger, live, views, with_recipient};
 const FAULTS: [(InjectedFault, u64, &str); 10] = [
     (InjectedFault::StartBeforeCommit, 0, "is not on the disks of a majority"),
     (InjectedFault::AcceptedNotFsynced, 0, "is asked for, and the runs log has"),
-    (InjectedFault::ResumeFromNow, 6, "due times are decided in order"),
+    (InjectedFault::ResumeFromNow, 11, "due times are decided in order"),
     (InjectedFault::MarkNotResetOnEdit, 0, "an edit of the times or an enable moves the mark"),
     (InjectedFault::SecondTargetRefused, 1, "runs stay open"),
     (InjectedFault::BackStepRefires, 10, "no clock was wrong by hours"),
@@ -49,7 +49,7 @@ const OF_DUE_TIMES: [(InjectedFault, u64, &str); 7] = [
 ];
 /// Likewise, the faults of incidents and of `late`.
 const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
-    (InjectedFault::OldRerunEndsIncident, 23, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::OldRerunEndsIncident, 69, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherValuesEndIncident, 17, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherNodeEndsIncident, 5, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::DrainedNodeRecovers, 23, ledger::UNDONE_IS_SHOWN),

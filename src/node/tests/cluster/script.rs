@@ -8,8 +8,8 @@
 //! 30.5 unpause
 //! ```
 //!
-//! A line that begins with `#` is a comment. The laws and the ledger each have their own verbs. Both
-//! repair everything after the last line, which may be an `end` that only lets time pass.
+//! A line that begins with `#` is a comment. The laws and the ledger each have their own verbs.
+//! Both repair everything after the last line, which may be an `end` that only lets time pass.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

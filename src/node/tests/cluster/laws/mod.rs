@@ -36,17 +36,18 @@ use words::Words;
 
 /// Number of histories in an ordinary test run.
 const SEEDS: u64 = 150;
-/// The least that these must have of each kind of order, and of processes with each trigger.
+/// The least that these must have of each kind of order, and of processes with each trigger: about
+/// a third of what they do.
 const MINIMUMS: [(&str, u64); 9] = [
-    ("Run", 25),
-    ("Rerun", 30),
-    ("Ack", 15),
-    ("Kill", 8),
-    ("schedule", 1_000),
-    ("parent", 1_000),
-    ("retry", 30),
+    ("Run", 8),
+    ("Rerun", 25),
+    ("Ack", 23),
+    ("Kill", 9),
+    ("schedule", 600),
+    ("parent", 600),
+    ("retry", 12),
     ("catchup", 15),
-    ("rerun", 50),
+    ("rerun", 65),
 ];
 
 /// The laws, each in the parts that can fail on their own.

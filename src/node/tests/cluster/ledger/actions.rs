@@ -143,7 +143,11 @@ impl Trial {
         for (at_ms, action) in script.actions() {
             match action {
                 Action::Cluster(given) => swarm = given,
-                Action::Job { name, parent, keys, version } => {
+                Action::Job { name, parent, mut keys, version } => {
+                    if keys.is_from_file {
+                        keys.run_on = RunOn::All;
+                        keys.pinned = Some(swarm.home);
+                    }
                     let parent = parent.map(|parent| position_of(&jobs, &parent));
                     jobs.push(Draft { name, parent, keys, version, edition: 0 });
                 }

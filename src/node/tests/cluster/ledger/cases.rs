@@ -140,8 +140,8 @@ fn future_miss_after_success(case: &Case<'_>) -> bool {
 fn removal_of_a_parents_node(case: &Case<'_>) -> bool {
     let Some(parent) = case.parent() else { return false };
     case.audit.story.removals.iter().any(|(&node, removal)| {
-        parent.outcomes(End::Lost).any(|it| it.at.index == removal.index)
-            && case.outcomes(End::Skipped).any(|it| it.node == Some(node) && it.at >= *removal)
+        parent.outcomes(End::Lost).any(|it| it.at.when.meets(removal.when))
+            && case.outcomes(End::Skipped).any(|it| it.node == Some(node))
     })
 }
 

@@ -116,8 +116,8 @@ fn live_on(hosts: usize, rng: Rng) -> Counts {
     history.counts
 }
 
-/// The servers begin with the schema of the previous release, and restart one by one. Whichever rules
-/// a due time gets, each host has done each step once when its failures are mended.
+/// The servers begin with the schema of the previous release, and restart one by one. Whichever
+/// rules a due time gets, each host has done each step once when its failures are mended.
 fn live_through_upgrade(seed: u64) -> Counts {
     let mut history = History::new(5, Rng::new(mix(seed ^ 0x0709)));
     for machine in &mut history.fleet.world.machines {
