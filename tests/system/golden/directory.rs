@@ -1,7 +1,7 @@
 //! Data directories that the released versions left behind.
 
 use super::answers::{ALONE, MASKED, answers, entries, path_of};
-use super::baselines::{Baseline, selected};
+use super::baselines::{Baseline, NINTH, selected};
 use super::compare::{check, check_answers};
 use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
@@ -165,6 +165,16 @@ fn what_a_killed_node_had_begun_ends_as_it_would_have() {
         let dir = copy(baseline, "killed");
         let agent = agent().flag("--node-name", "golden").data_dir(dir.path()).start();
         let client = agent.unix();
+        // No run is open between the end of a step and the claim of the next.
+        let has_chains = baseline.commit == NINTH.commit;
+        if has_chains {
+            for job in ["unmount-early", "unmount-late"] {
+                wait_until(DEADLINE, "the clean-up is claimed", || {
+                    let runs = client.get(&format!("/v1/jobs/{job}/executions?state=all")).json();
+                    (!entries(&runs).is_empty()).then_some(())
+                });
+            }
+        }
         wait_until(DEADLINE, "every run has ended", || {
             entries(&client.get("/v1/busy").expect(200).json()).is_empty().then_some(())
         });
@@ -179,6 +189,9 @@ fn what_a_killed_node_had_begun_ends_as_it_would_have() {
                 // Released versions do not name the failure before a retry that did not start.
                 let failure = "it exited with status 1; its retry did not start: ";
                 let reason = (baseline.rewrite_reason)(reason.trim_start_matches(failure));
+                // A step is claimed only now, so its ID depends on the order of the two chains.
+                let is_new = has_chains && run["trigger"] == "parent";
+                let id = if is_new { "new".to_owned() } else { id.to_string() };
                 ends.push_str(&format!("{name} {id} {state} \"{reason}\"\n"));
             }
         }
