@@ -188,7 +188,9 @@ fn a_founder_that_has_lost_its_data_returns_to_its_cluster() {
     assert_ne!(first.agent.get("/ready").status, 200);
     // The others call an absent server once a minute, and keep its name for as long.
     wait_until(Duration::from_secs(200), "it has the job again", || {
-        (first.agent.get("/v1/jobs/invoices").status == 200).then_some(())
+        // When it joins, the agent starts anew, and so closes its connections.
+        let reply = first.agent.tcp().try_request("GET", "/v1/jobs/invoices", &[], None).ok()?;
+        (reply.status == 200).then_some(())
     });
     first.run(&format!("cluster join {}", second.address), 0, "survives the loss of 1 server");
     first.run("restore jobs.backup", 0, "1 unchanged");
