@@ -219,7 +219,7 @@ fn a_due_time_from_before_the_upgrade_has_its_steps_too() {
         world.body(&define(name, keys), 201);
     }
     act(&mut world, &["POST /v1/jobs/a/run", "a n1 ok", "b n1 failed"]);
-    assert!(!world.state.has_steps(world.state.applied()));
+    assert_eq!(world.state.schema(), 13);
     world.apply(Record::Node(member(1, "n1")));
     assert_eq!(drawn(&mut world, "a"), "a b! | n1 succeeded failed");
 }

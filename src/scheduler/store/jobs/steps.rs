@@ -110,7 +110,7 @@ impl Job {
 
 impl State {
     /// Whether the record at `index` was applied after all servers had `Feature::Steps`.
-    pub fn has_steps(&self, index: Index) -> bool {
+    pub(crate) fn has_steps(&self, index: Index) -> bool {
         self.steps_since != Index(0) && index > self.steps_since
     }
 
