@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Spec;
 use bellwether_job::spec::RETRY_WAIT_MAX;
-use bellwether_job::{Feature, Spec};
 use bellwether_scheduler::store::{
     Claim, Ending, FinalState, FireTrigger, FirstDecision, ParentResult, Reason, Repeat, Retry,
     StateChange,
@@ -219,10 +219,6 @@ impl Oracle {
             if version.number < self.end_records[&run].0 {
                 break;
             }
-        }
-        // A founder that has never been heard of may be a server of the previous release.
-        if !Feature::YieldingRetries.is_in(self.state.schema()) {
-            backoffs.push(self.claimed[&run.group].retry_backoff);
         }
         assert!(backoffs.iter().any(|it| is_in_time(*it)), "{run} waits {wait} ms: {backoffs:?}");
     }
