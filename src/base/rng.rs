@@ -31,6 +31,11 @@ impl Rng {
     pub fn chance(&mut self, numerator: u64, denominator: u64) -> bool {
         self.below(denominator) < numerator
     }
+
+    /// One of `all`, which must not be empty.
+    pub fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize].clone()
+    }
 }
 
 /// Mixes the bits of a number, so that similar inputs give unrelated outputs; a bijection.

@@ -7,6 +7,8 @@
 //! A *hunt* replaces them: each simulation runs the seeds from `HUNT_FROM` on, for `HUNT_SECONDS`.
 #![allow(clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "only tests use it")]
 
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use std::{env, thread};
@@ -57,6 +59,22 @@ impl Seeds {
     /// Whether these are the fixed seeds, which must have exercised all that the simulation can do.
     pub fn has_all_fixed(&self) -> bool {
         self.hunt_end.is_none() && self.chosen.start == 0 && self.chosen.end >= self.fixed_count
+    }
+
+    /// Checks that the fixed seeds have exercised each thing at least so often.
+    ///
+    /// # Panics
+    /// If one of the `counts` is below its minimum.
+    pub fn assert_minimums<K>(&self, counts: &BTreeMap<K, u64>, minimums: &[(&str, u64)])
+    where
+        K: Borrow<str> + Ord,
+    {
+        if self.has_all_fixed() {
+            for &(what, minimum) in minimums {
+                let count = counts.get(what).copied().unwrap_or(0);
+                assert!(count >= minimum, "only {count} {what}, and not {minimum}");
+            }
+        }
     }
 
     /// Whether a variable names a single seed.

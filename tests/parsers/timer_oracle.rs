@@ -292,7 +292,7 @@ fn timer(rng: &mut Rng, at_night: bool) -> Vec<String> {
         "annually",
     ];
     if rng.chance(1, 15) {
-        return vec![pick(rng, &WORDS).into()];
+        return vec![rng.pick(&WORDS).into()];
     }
     let mut parts: [String; 7] = std::array::from_fn(|at| part(rng, at, at_night));
     let mut lines = Vec::new();
@@ -332,29 +332,27 @@ fn part(rng: &mut Rng, at: usize, at_night: bool) -> String {
     let is_given = rng.chance(1, if at_night { 12 } else { 3 });
     match at {
         0 if is_given && rng.chance(1, 50) => "Sun..Mon ".into(),
-        0 if is_given && rng.chance(1, 3) => format!("{},{} ", pick(rng, &DAYS), pick(rng, &DAYS)),
-        0 if is_given => format!("{} ", pick(rng, &DAYS)),
+        0 if is_given && rng.chance(1, 3) => format!("{},{} ", rng.pick(&DAYS), rng.pick(&DAYS)),
+        0 if is_given => format!("{} ", rng.pick(&DAYS)),
         0 => String::new(),
         1 if is_given && rng.chance(1, 4) => format!("{}-", list(rng, 24, 34)),
         1 if is_given && rng.chance(1, 3) => format!("{}-", list(rng, 2024, 2034)),
-        1 => pick(rng, &["*-", "*-", ""]).into(),
+        1 => rng.pick(&["*-", "*-", ""]).into(),
         2 if is_given => list(rng, 1, 12),
         2 => "*".into(),
         3 if !is_given => "-*".into(),
-        3 if rng.chance(1, 4) => pick(rng, &WEEKS).into(),
+        3 if rng.chance(1, 4) => rng.pick(&WEEKS).into(),
         // In a list, systemd allows three days less for each further item.
         3 if rng.chance(1, 4) => format!("~{}", item(rng, 1, 28)),
         3 if rng.chance(1, 4) => format!("~{}", list(rng, 1, 20)),
         3 => format!("-{}", list(rng, 1, 31)),
         4 if rng.chance(1, 4) => "*".into(),
-        4 if at_night && rng.chance(2, 3) => {
-            pick(rng, &["0", "1", "2", "23", "1,2", "0..3"]).into()
-        }
+        4 if at_night && rng.chance(2, 3) => rng.pick(&["0", "1", "2", "23", "1,2", "0..3"]).into(),
         4 => list(rng, 0, 23),
-        5 if rng.chance(1, 2) => pick(rng, &["00", "00", "30", "0/15", "10/20", "*"]).into(),
+        5 if rng.chance(1, 2) => rng.pick(&["00", "00", "30", "0/15", "10/20", "*"]).into(),
         5 => list(rng, 0, 59),
         _ if is_given => format!(":{}", list(rng, 0, 59)),
-        _ => pick(rng, &["", "", ":00", ":0.000"]).into(),
+        _ => rng.pick(&["", "", ":00", ":0.000"]).into(),
     }
 }
 
@@ -377,8 +375,4 @@ fn item(rng: &mut Rng, min: u64, max: u64) -> String {
         30..45 => format!("{first}/{step}"),
         _ => format!("{first:02}"),
     }
-}
-
-fn pick(rng: &mut Rng, words: &[&'static str]) -> &'static str {
-    words[rng.below(words.len() as u64) as usize]
 }

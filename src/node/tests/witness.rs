@@ -116,6 +116,11 @@ impl Witness {
         })
     }
 
+    /// The beginning of its ID, which its retries and the other nodes of its fire share.
+    pub(super) fn group(&self) -> &str {
+        self.id.split('-').next().unwrap_or_default()
+    }
+
     /// Takes on the last of the `behaviours` that concerns it. `before` are those of its node.
     pub(super) fn behave<'a>(
         &mut self,

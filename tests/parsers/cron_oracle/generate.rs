@@ -29,7 +29,7 @@ pub(crate) fn cron(rng: &mut Rng, near: i64, with_seconds: bool) -> Cron {
     let hint = day_of(near + (below(rng, 3) as i64 - 1) * DAY);
     let second = near.rem_euclid(DAY) as u32;
     let hour = (second / 3600 + 22 + below(rng, 5)) % 24;
-    let minute = pick(rng, &[0, 0, 30, 59, 1, 29, 31, second / 60 % 60]);
+    let minute = rng.pick(&[0, 0, 30, 59, 1, 29, 31, second / 60 % 60]);
     let mut day = star(rng, DAYS);
     let mut weekday = star(rng, DAYS_OF_WEEK);
     // Two restricted fields are seldom due together, and fields of one kind only are the most used.
@@ -47,21 +47,21 @@ pub(crate) fn cron(rng: &mut Rng, near: i64, with_seconds: bool) -> Cron {
     };
     let hour = if rng.chance(1, 4) { star(rng, HOURS) } else { list(rng, HOURS, hour) };
     let minute = if rng.chance(1, 8) { star(rng, SIXTY) } else { list(rng, SIXTY, minute) };
-    let seconds = pick(rng, &[0, 0, 59, 1, 30]);
+    let seconds = rng.pick(&[0, 0, 59, 1, 30]);
     let second = with_seconds
         .then(|| if rng.chance(1, 16) { star(rng, SIXTY) } else { list(rng, SIXTY, seconds) });
-    let separator = pick(rng, &[" ", " ", " ", "\t", "  ", " \t "]).to_owned();
+    let separator = rng.pick(&[" ", " ", " ", "\t", "  ", " \t "]).to_owned();
     Cron { second, minute, hour, day, month, weekday, separator }
 }
 
 fn star(rng: &mut Rng, kind: Kind) -> Field {
-    let text = pick(rng, &["*", "*", "*", "?"]);
+    let text = rng.pick(&["*", "*", "*", "?"]);
     Field(vec![Item::new(text, Means::Values((kind.min..=kind.max).collect()))])
 }
 
 /// One item, often; seldom up to five.
 fn list(rng: &mut Rng, kind: Kind, hint: u32) -> Field {
-    let count = pick(rng, &[1, 1, 1, 2, 2, 3, 5]);
+    let count = rng.pick(&[1, 1, 1, 2, 2, 3, 5]);
     let mut items = Vec::new();
     for _ in 0..count {
         let hint = if rng.chance(2, 3) { hint } else { value(rng, kind) };
@@ -151,7 +151,7 @@ fn step(rng: &mut Rng, kind: Kind) -> u32 {
         0 => 1,
         1 => kind.max + below(rng, 3),
         2..4 => 1 + below(rng, kind.max),
-        _ => pick(rng, &[2, 3, 4, 5, 6, 7, 10, 15, 20, 30]),
+        _ => rng.pick(&[2, 3, 4, 5, 6, 7, 10, 15, 20, 30]),
     }
 }
 
@@ -159,13 +159,13 @@ fn day_rule(rng: &mut Rng, hint: u32) -> Item {
     match below(rng, 5) {
         0 => Item::new("L", Means::BeforeLast(0)),
         1 => {
-            let most = pick(rng, &[3, 30]);
+            let most = rng.pick(&[3, 30]);
             let before = 1 + below(rng, most);
             Item::new(format!("L-{before}"), Means::BeforeLast(before))
         }
         2 => Item::new("LW", Means::LastWeekday),
         _ => {
-            let wanted = pick(rng, &[hint, hint, 1, 31, 30, hint.min(30) + 1, hint.max(2) - 1]);
+            let wanted = rng.pick(&[hint, hint, 1, 31, 30, hint.min(30) + 1, hint.max(2) - 1]);
             Item::new(format!("{wanted}W"), Means::NearestWeekday(wanted))
         }
     }
@@ -207,8 +207,4 @@ fn value(rng: &mut Rng, kind: Kind) -> u32 {
 
 fn below(rng: &mut Rng, bound: u32) -> u32 {
     u32::try_from(rng.below(u64::from(bound))).expect("below a small bound")
-}
-
-fn pick<T: Copy>(rng: &mut Rng, from: &[T]) -> T {
-    from[rng.below(from.len() as u64) as usize]
 }

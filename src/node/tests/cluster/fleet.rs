@@ -202,6 +202,16 @@ pub(super) fn ms_of(time: &str) -> i64 {
     parse_rfc3339(time).unwrap_or_else(|| panic!("this is no time: {time}")).0 - BEGIN
 }
 
+/// The second of the simulation in which `time` lies, unless it is null.
+pub(super) fn second_of(time: &Value) -> Option<i64> {
+    Some(ms_of(time.as_str()?).div_euclid(1_000))
+}
+
+/// The second at which the first job in the chain of `run` was due.
+pub(super) fn chain_due_of(run: &Value) -> Option<i64> {
+    second_of(&run["parent_scheduled_for"]).or(second_of(&run["scheduled_for"]))
+}
+
 pub(super) fn with_parameter(path: &str, parameter: &str) -> String {
     let separator = if path.contains('?') { '&' } else { '?' };
     format!("{path}{separator}{parameter}")

@@ -86,8 +86,8 @@ fn each_fault_of_pauses_is_detected() {
 impl History {
     fn of(seed: u64) -> Self {
         let mut rng = Rng::new(mix(seed ^ 0x9a05e));
-        let voters = pick(&mut rng, &[1, 1, 3]);
-        let until_ms = FROM_MS + GRID_MS * pick(&mut rng, &[1, 3, 5, 8, 14]);
+        let voters = rng.pick(&[1, 1, 3]);
+        let until_ms = FROM_MS + GRID_MS * rng.pick(&[1, 3, 5, 8, 14]);
         let mut jobs = Vec::new();
         for number in 0..6 {
             let root = root_job(&mut rng, &format!("j{number}"), until_ms);
@@ -96,7 +96,7 @@ impl History {
             jobs.push(root);
             while may_have_children && rng.chance(2, 5) {
                 let mut child = job(&format!("{}-child", text(&parent)), 50);
-                child["run_on"] = json!(pick(&mut rng, &["parent", "parent", "any"]));
+                child["run_on"] = json!(rng.pick(&["parent", "parent", "any"]));
                 child["parent_job"] = std::mem::replace(&mut parent, child["name"].clone());
                 jobs.push(child);
             }
@@ -200,8 +200,8 @@ fn root_job(rng: &mut Rng, name: &str, until_ms: i64) -> Value {
     let is_slow = rng.chance(1, 3);
     let mut job = job(name, if is_slow { 3_000 } else { 50 });
     let due_ms = FROM_MS / GRID_MS * GRID_MS + GRID_MS * rng.below(3) as i64;
-    let due_ms = pick(rng, &[due_ms, until_ms / GRID_MS * GRID_MS]);
-    job["run_on"] = json!(pick(rng, &["any", "all"]));
+    let due_ms = rng.pick(&[due_ms, until_ms / GRID_MS * GRID_MS]);
+    job["run_on"] = json!(rng.pick(&["any", "all"]));
     match rng.below(6) {
         0 => {
             job["schedule"] = json!(format!("@at {}", time_text(due_ms)));
@@ -215,15 +215,15 @@ fn root_job(rng: &mut Rng, name: &str, until_ms: i64) -> Value {
                 job["rolling"] = json!(1);
             }
         }
-        _ => job["schedule"] = json!(format!("*/{} * * * * *", pick(rng, &[10, 20, 30]))),
+        _ => job["schedule"] = json!(format!("*/{} * * * * *", rng.pick(&[10, 20, 30]))),
     }
     if !is_slow && job["rolling"].is_null() {
-        job["concurrency"] = json!(pick(rng, &["allow", "forbid", "queue"]));
+        job["concurrency"] = json!(rng.pick(&["allow", "forbid", "queue"]));
     }
-    job["start_deadline"] = json!(pick(rng, &["7s", "17s"]));
-    job["catchup"] = json!(pick(rng, &["latest", "latest", "all", "skip"]));
+    job["start_deadline"] = json!(rng.pick(&["7s", "17s"]));
+    job["catchup"] = json!(rng.pick(&["latest", "latest", "all", "skip"]));
     if job["catchup"] != "skip" && rng.chance(1, 2) {
-        job["catchup_window"] = json!(pick(rng, &["17s", "27s", "47s"]));
+        job["catchup_window"] = json!(rng.pick(&["17s", "27s", "47s"]));
     }
     if job["catchup"] == "all" && rng.chance(1, 2) {
         job["catchup_max"] = json!(1 + rng.below(3));
@@ -239,8 +239,4 @@ fn job(name: &str, lasts_ms: u64) -> Value {
 
 fn time_text(ms: i64) -> String {
     civil::format_utc(Wall(BEGIN + ms))
-}
-
-fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
-    all[rng.below(all.len() as u64) as usize]
 }

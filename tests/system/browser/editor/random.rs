@@ -24,12 +24,8 @@ const EDITS: &[(&str, &str, &str)] = &[
     ("metadata.team", "new", r#""new""#),
 ];
 
-fn pick<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
-    choices[rng.below(choices.len() as u64) as usize].clone()
-}
-
 fn random_text(rng: &mut Rng) -> String {
-    (0..rng.below(8)).map(|_| pick(rng, PIECES)).collect()
+    (0..rng.below(8)).map(|_| rng.pick(PIECES)).collect()
 }
 
 fn random_job(rng: &mut Rng) -> Value {
@@ -43,12 +39,12 @@ fn random_job(rng: &mut Rng) -> Value {
         "metadata": {"team": "old", "a.b": random_text(rng)},
         "env": {"A": random_text(rng), "PASSWORD": random_text(rng)},
         "notify": rules[rng.below(4) as usize..],
-        "timezone": pick(rng, &["", "Asia/Tokyo"]),
-        "timeout": pick(rng, &["", "90s", "1h0m0s"]),
-        "starts_at": pick(rng, &[None, Some("2100-01-01T00:00:01.5+02:00")]),
+        "timezone": rng.pick(&["", "Asia/Tokyo"]),
+        "timeout": rng.pick(&["", "90s", "1h0m0s"]),
+        "starts_at": rng.pick(&[None, Some("2100-01-01T00:00:01.5+02:00")]),
         "output_limit": (1 << 20) + rng.below(1_000),
-        "tags": pick(rng, &[json!({}), json!({"role": "web"}), json!({"role": "web:2"})]),
-        "processors": pick(rng, &[json!({}), json!({"log": {"forward": "true"}})]),
+        "tags": rng.pick(&[json!({}), json!({"role": "web"}), json!({"role": "web:2"})]),
+        "processors": rng.pick(&[json!({}), json!({"log": {"forward": "true"}})]),
         "disabled": rng.chance(1, 3),
     });
     let script = format!("true\n: 'a\r\n{}'", random_text(rng).replace(['\'', '"'], ""));
@@ -57,7 +53,7 @@ fn random_job(rng: &mut Rng) -> Value {
             let headers = [r#"["Accept:a", "accept:  b"]"#, r#"["Authorization: Bearer x"]"#];
             job["executor"] = "http".into();
             job["executor_config"] = json!({
-                "url": "http://127.0.0.1:1/", "method": "post", "headers": pick(rng, &headers),
+                "url": "http://127.0.0.1:1/", "method": "post", "headers": rng.pick(&headers),
                 "body": format!("a\r\n{}", random_text(rng)),
             });
         }
@@ -82,7 +78,7 @@ fn an_edit_of_one_key_leaves_all_others_of_a_random_job() {
         let name = format!("job{number}");
         add_job(&agent, &name, random_job(&mut seed.rng));
         let before = agent.get(&format!("/v1/jobs/{name}")).json();
-        let (path, text, json) = pick(&mut seed.rng, EDITS);
+        let (path, text, json) = seed.rng.pick(EDITS);
         unfold(&tab, &format!("#/jobs/{name}/edit"));
         if number % 4 == 0 {
             fill(&tab, path, text);

@@ -141,28 +141,24 @@ fn check(seed: u64) {
     }
 }
 
-fn pick<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
-    choices[rng.below(choices.len() as u64) as usize].clone()
-}
-
 impl Job {
     fn command(name: String, rng: &mut Rng) -> Self {
         let definition = json!({
             "name": name, "command": "work", "retries": 2, "start_deadline": "10s",
-            "schedule": pick(rng, &["0,20,40 1 * * * *", "0,20,40 1 * * * *", &schedule(DUE)]),
-            "retry_backoff": pick(rng, &["3s", "15s", "30s"]),
-            "run_on": pick(rng, &[json!("any"), json!(2), json!("all")]),
-            "concurrency": pick(rng, &["allow", "forbid", "forbid", "queue"]),
+            "schedule": rng.pick(&["0,20,40 1 * * * *", "0,20,40 1 * * * *", &schedule(DUE)]),
+            "retry_backoff": rng.pick(&["3s", "15s", "30s"]),
+            "run_on": rng.pick(&[json!("any"), json!(2), json!("all")]),
+            "concurrency": rng.pick(&["allow", "forbid", "forbid", "queue"]),
             "lock": if rng.chance(1, 5) { &name } else { "" },
         });
         Self::new(name, definition, None)
     }
 
     fn callback(name: String, firewall: &str, rng: &mut Rng) -> Self {
-        let query = format!("ms=200&until={}&{firewall}", DUE + pick(rng, &[0, 10, 25]));
+        let query = format!("ms=200&until={}&{firewall}", DUE + rng.pick(&[0, 10, 25]));
         let keys = json!({
-            "retries": pick(rng, &[0, 5, 5]), "idempotent": rng.chance(1, 2), "ephemeral": false,
-            "retry_backoff": pick(rng, &["3s", "12s"]), "timeout": "8s",
+            "retries": rng.pick(&[0, 5, 5]), "idempotent": rng.chance(1, 2), "ephemeral": false,
+            "retry_backoff": rng.pick(&["3s", "12s"]), "timeout": "8s",
         });
         Self::new(name.clone(), callback(&name, "shop", &query, &keys), Some(query))
     }
@@ -246,8 +242,8 @@ impl Start {
 impl History {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
-        let mut fleet = cluster(3, rng.below(2) as usize, pick(&mut rng, &[2, 32]), seed);
-        let firewall = pick(&mut rng, &["", "dropped=1", "rejected=2", "dropped=3&rejected=1"]);
+        let mut fleet = cluster(3, rng.below(2) as usize, rng.pick(&[2, 32]), seed);
+        let firewall = rng.pick(&["", "dropped=1", "rejected=2", "dropped=3&rejected=1"]);
         let mut jobs = Vec::new();
         for number in 0..JOBS {
             let name = format!("j{number}");
@@ -273,7 +269,7 @@ impl History {
         match self.rng.below(12) {
             0 => self.break_node(),
             1..=3 => {
-                let keys = self.jobs[at].next_edition(pick(&mut self.rng, &[0, 70]));
+                let keys = self.jobs[at].next_edition(self.rng.pick(&[0, 70]));
                 self.send(at, Act::Edit(self.jobs[at].edition), "", &keys);
             }
             4 | 5 => self.send(at, Act::Disable, "disable", &Value::Null),
@@ -292,7 +288,7 @@ impl History {
         let seconds = 1 + self.rng.below(30);
         let kinds =
             [Fault::Machine, Fault::Agent, Fault::Pause, |at, span| Fault::Part([at].into(), span)];
-        let mut fault = pick(&mut self.rng, &kinds)(node, seconds * SECOND);
+        let mut fault = self.rng.pick(&kinds)(node, seconds * SECOND);
         if self.rng.chance(1, 3) {
             fault = Fault::Leader(Box::new(fault));
         }

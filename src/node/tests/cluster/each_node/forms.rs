@@ -120,12 +120,7 @@ fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "the forms differ with the seeds {failed:?}");
-    if seeds.has_all_fixed() {
-        for (what, minimum) in MINIMUMS {
-            let count = counts.get(what).copied().unwrap_or(0);
-            assert!(count >= minimum, "only {count} {what}, and not {minimum}");
-        }
-    }
+    seeds.assert_minimums(&counts, &MINIMUMS);
 }
 
 #[test]
@@ -183,11 +178,11 @@ impl History {
             ("retries", &["0", "0", "1"]),
             ("idempotent", &["false", "false", "true"]),
         ] {
-            keys.push((key.to_owned(), self.pick(values).to_owned()));
+            keys.push((key.to_owned(), self.rng.pick(values).to_owned()));
         }
-        let fails_percent = if self.is_healthy { "0" } else { self.pick(&["20", "40", "70"]) };
+        let fails_percent = if self.is_healthy { "0" } else { self.rng.pick(&["20", "40", "70"]) };
         if !self.is_healthy {
-            self.ends = self.pick(&["?", "?", "F", "?F", "??I"]);
+            self.ends = self.rng.pick(&["?", "?", "F", "?F", "??I"]);
         }
         for (name, value) in [
             (EDITION, "0"),
@@ -240,7 +235,7 @@ impl History {
         self.fleet.pass_until(begin + DEPARTURE_MS);
         if self.rng.chance(1, 2) && self.fleet.is_idle() {
             let kinds = ["reboots", "drains", "drains", "crashes"];
-            let kind = self.pick(&kinds[..if self.is_healthy { 2 } else { 4 }]);
+            let kind = self.rng.pick(&kinds[..if self.is_healthy { 2 } else { 4 }]);
             self.depart(begin + PERIOD_MS, kind);
         }
     }
@@ -424,10 +419,6 @@ impl History {
     fn jobs(&self) -> Vec<String> {
         let own = (0..self.fleet.nodes()).map(|at| format!("own.{}", node_name(at)));
         own.chain(["all".to_owned()]).collect()
-    }
-
-    fn pick(&mut self, values: &[&'static str]) -> &'static str {
-        values[self.rng.below(values.len() as u64) as usize]
     }
 
     fn count(&mut self, what: &'static str) {

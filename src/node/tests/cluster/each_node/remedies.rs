@@ -76,12 +76,7 @@ fn each_recommended_command_works_as_printed() {
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "remedies do not work with the seeds {failed:?}");
-    if seeds.has_all_fixed() {
-        for (what, minimum) in MINIMUMS {
-            let count = counts.get(what).copied().unwrap_or(0);
-            assert!(count >= minimum, "only {count} {what}, and not {minimum}");
-        }
-    }
+    seeds.assert_minimums(&counts, &MINIMUMS);
 }
 
 /// A due time fails on two nodes, where a manual run in its second succeeds. When the last node has
@@ -123,20 +118,20 @@ impl History {
             let mut job = json!({
                 "name": name, "command": "work", "schedule": "0 * * * * *", "run_on": "all",
                 "start_deadline": "8s", "retry_backoff": "1s", "retries": self.rng.below(2),
-                "idempotent": self.rng.chance(1, 4), "keep": self.pick(&[100, 100, 100, 1]),
-                "catchup": self.pick(&["latest", "all", "skip"]),
-                "concurrency": self.pick(&["allow", "forbid", "queue"]),
+                "idempotent": self.rng.chance(1, 4), "keep": self.rng.pick(&[100, 100, 100, 1]),
+                "catchup": self.rng.pick(&["latest", "all", "skip"]),
+                "concurrency": self.rng.pick(&["allow", "forbid", "queue"]),
                 "params": { PARAMETER: { "default": "today", "pattern": "[a-z]+" } },
                 "env": {
-                    EDITION: "0", FAILS_PERCENT: self.pick(&["0", "20", "50"]),
+                    EDITION: "0", FAILS_PERCENT: self.rng.pick(&["0", "20", "50"]),
                     LASTS_MIN_MS: "1500", LASTS_MAX_MS: "2000",
                 },
             });
             if name == "child" {
                 job["parent_job"] = json!("parent");
-                job["run_on"] = json!(self.pick(&["parent", "parent", "any", "all"]));
+                job["run_on"] = json!(self.rng.pick(&["parent", "parent", "any", "all"]));
             } else if name == "other" {
-                job["run_on"] = self.pick(&[json!("any"), json!("all"), json!(2)]);
+                job["run_on"] = self.rng.pick(&[json!("any"), json!("all"), json!(2)]);
                 if self.rng.chance(1, 2) && job["run_on"] != 2 {
                     job["tags"] = json!({ "node": "n2" });
                 }
@@ -149,7 +144,7 @@ impl History {
     fn act(&mut self) {
         let at = 1 + self.rng.below(3) as usize;
         let member = format!("/v1/members/{}", node_name(at));
-        let job = self.pick(&JOBS);
+        let job = self.rng.pick(&JOBS);
         let now = self.fleet.now_ms();
         // Nodes return well before the advice is read.
         let back = (now / PERIOD_MS + 1 + self.rng.below(3)) * PERIOD_MS + 20_000;
@@ -204,7 +199,7 @@ impl History {
             *self.counts.entry(format!("commands after a {what}")).or_default() += count;
         }
         if !commands.is_empty() && self.rng.chance(2, 3) {
-            let command = self.pick(&Vec::from_iter(commands));
+            let command = self.rng.pick(&Vec::from_iter(commands));
             self.carry_out(&command);
         }
     }
@@ -319,10 +314,6 @@ impl History {
             }
         }
         panic!("{WORKS}: there is no run {run}");
-    }
-
-    fn pick<T: Clone>(&mut self, values: &[T]) -> T {
-        values[self.rng.below(values.len() as u64) as usize].clone()
     }
 }
 

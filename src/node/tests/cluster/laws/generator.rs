@@ -108,10 +108,6 @@ pub(super) fn generate(seed: u64) -> Script {
 }
 
 impl Generator {
-    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
-        all[self.rng.below(all.len() as u64) as usize].clone()
-    }
-
     fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }
@@ -140,7 +136,7 @@ impl Generator {
     }
 
     fn any_span_s(&mut self) -> i64 {
-        self.pick(&[2, 3, 5, 8, 12, 25])
+        self.rng.pick(&[2, 3, 5, 8, 12, 25])
     }
 
     /// The due times of the first job, unless an edit changes them.
@@ -152,13 +148,13 @@ impl Generator {
     // ---- the jobs ----
 
     fn draw_jobs(&mut self) {
-        let servers = self.pick(&[1, 1, 1, 1, 1, 3]);
-        self.hosts = self.pick(&[1, 2, 2, 2, 3]);
-        self.period_s = self.pick(&[10, 10, 20]);
+        let servers = self.rng.pick(&[1, 1, 1, 1, 1, 3]);
+        self.hosts = self.rng.pick(&[1, 2, 2, 2, 3]);
+        self.period_s = self.rng.pick(&[10, 10, 20]);
         self.script.add(0, &Action::Cluster { servers: Some(servers), hosts: Some(self.hosts) });
         let first = self.draw_first_job();
         self.add_job(first);
-        for name in ["b", "c", "d"].into_iter().take(self.pick(&[0, 1, 1, 2, 2, 2, 3])) {
+        for name in ["b", "c", "d"].into_iter().take(self.rng.pick(&[0, 1, 1, 2, 2, 2, 3])) {
             let step = self.draw_step(name);
             self.add_job(step);
         }
@@ -182,7 +178,7 @@ impl Generator {
             job["retries"] = 1.into();
         }
         if self.uses(Feature::Keep) {
-            job["keep"] = self.pick(&[0, 1, 2]).into();
+            job["keep"] = self.rng.pick(&[0, 1, 2]).into();
         }
         if self.has(Feature::SkipCodes) {
             job["skip_codes"] = json!([IDLE_CODE]);
@@ -209,7 +205,7 @@ impl Generator {
         if self.has(Feature::File) {
             job[FILE] = self.any_host().into();
         } else if self.has(Feature::Roll) {
-            job["rolling"] = self.pick(&[1, 1, 2]).into();
+            job["rolling"] = self.rng.pick(&[1, 1, 2]).into();
         } else if self.has(Feature::AnyHost) {
             job["run_on"] = "any".into();
         }
@@ -226,18 +222,18 @@ impl Generator {
         if self.has(Feature::Roll) {
             return "forbid";
         }
-        self.pick(&["forbid", "forbid", "queue", "replace"])
+        self.rng.pick(&["forbid", "forbid", "queue", "replace"])
     }
 
     fn draw_step(&mut self, name: &str) -> Value {
         let last = self.jobs.len() - 1;
-        let parent = self.pick(&[last, last, last, last.saturating_sub(1)]);
+        let parent = self.rng.pick(&[last, last, last, last.saturating_sub(1)]);
         let parent = word(&self.jobs[parent], "name").to_owned();
         let mut job = json!({ "name": name, "parent_job": parent, "run_on": "parent" });
         if let Some(host) = self.jobs[0].get(FILE) {
             job[FILE] = host.clone();
         } else if self.uses(Feature::Barriers) {
-            job["run_on"] = self.pick(&["any", "any", "all"]).into();
+            job["run_on"] = self.rng.pick(&["any", "any", "all"]).into();
         }
         if self.has(Feature::CleanUps) && self.rng.chance(1, 2) {
             job["parent_on"] = "always".into();
@@ -257,14 +253,14 @@ impl Generator {
             behaviour.ends = ProcessEnd::Idle;
         }
         if self.has(Feature::SlowRuns) {
-            behaviour.lasts_ms = 1_000 * self.pick(&LASTS_S);
+            behaviour.lasts_ms = 1_000 * self.rng.pick(&LASTS_S);
         }
         behaviour
     }
 
     /// Gives single processes a fate: the first of a cell, and the one that repeats it.
     fn draw_behaviours(&mut self) {
-        let of_four = self.pick(&[1, 2, 3]);
+        let of_four = self.rng.pick(&[1, 2, 3]);
         for job in self.jobs.clone() {
             // The host of a job for any node depends on the timing.
             let is_per_host = self
@@ -295,15 +291,15 @@ impl Generator {
 
     fn draw_actions(&mut self) {
         let mut moves = Vec::new();
-        for _ in 0..self.pick(&[1, 2, 2, 3, 3, 4, 6]) {
-            moves.push(self.pick(&MOVES));
+        for _ in 0..self.rng.pick(&[1, 2, 2, 3, 3, 4, 6]) {
+            moves.push(self.rng.pick(&MOVES));
         }
         let due_times = self.due_times();
-        for _ in 0..self.pick(&[2, 4, 6, 10]) {
+        for _ in 0..self.rng.pick(&[2, 4, 6, 10]) {
             // Most happens soon after a due time.
-            let delay_s = self.pick(&[0, 0, 1, 1, 2, 3, 4, 5, 7, 9]);
-            let second = self.pick(&due_times) + delay_s;
-            self.pick(&moves)(self, second);
+            let delay_s = self.rng.pick(&[0, 0, 1, 1, 2, 3, 4, 5, 7, 9]);
+            let second = self.rng.pick(&due_times) + delay_s;
+            self.rng.pick(&moves)(self, second);
         }
         let last_ms = self.script.lines.last().map_or(0, |line| line.at_ms);
         self.add((last_ms / 1_000).max(LAST_ACTION_S), &Action::End);
@@ -324,13 +320,13 @@ impl Generator {
         let is_first = job == self.first_job();
         let keys = match self.rng.below(6) {
             0 if is_first => {
-                let period_s = self.pick(&[10, 20, 30]);
+                let period_s = self.rng.pick(&[10, 20, 30]);
                 json!({ "schedule": self.schedule(period_s) })
             }
             1 if is_first => json!({ "concurrency": self.any_concurrency() }),
-            2 if is_first => json!({ "catchup": self.pick(&["all", "latest", "skip"]) }),
+            2 if is_first => json!({ "catchup": self.rng.pick(&["all", "latest", "skip"]) }),
             3 => json!({ "expires_at": format!("{}-01-01T00:00:00Z", 2_100 + second) }),
-            4 => json!({ "retries": self.pick(&[0, 1]) }),
+            4 => json!({ "retries": self.rng.pick(&[0, 1]) }),
             _ => json!({ "note": format!("changed at {second}") }),
         };
         self.add_edit(second, job, keys);
@@ -338,7 +334,7 @@ impl Generator {
 
     fn add_edit(&mut self, second: i64, job: String, keys: Value) {
         let Value::Object(keys) = keys else { unreachable!("keys are an object") };
-        let way = self.pick(&[Way::Patch, Way::Put, Way::Apply, Way::Apply]);
+        let way = self.rng.pick(&[Way::Patch, Way::Put, Way::Apply, Way::Apply]);
         self.add(second, &Action::Edit { job: job.clone(), keys, way });
         if self.rng.chance(1, 4) {
             let later = second + self.any_span_s();
@@ -385,7 +381,7 @@ impl Generator {
     fn backfill(&mut self, second: i64) {
         let mut past = self.due_times();
         past.retain(|due_s| *due_s < second);
-        for due_s in past.into_iter().rev().take(self.pick(&[1, 2, 3])).rev() {
+        for due_s in past.into_iter().rev().take(self.rng.pick(&[1, 2, 3])).rev() {
             self.add(second, &Action::Backfill { job: self.first_job(), due_s });
         }
     }
@@ -447,8 +443,8 @@ impl Generator {
 
     fn take_away(&mut self, second: i64) {
         let node = self.any_host();
-        let seconds = self.pick(&[2, 6, 14, 28, 45]);
-        let of = self.pick(&[Outage::Agent, Outage::Network, Outage::Power]);
+        let seconds = self.rng.pick(&[2, 6, 14, 28, 45]);
+        let of = self.rng.pick(&[Outage::Agent, Outage::Network, Outage::Power]);
         self.add(second, &Action::Outage { node: node.clone(), seconds, of });
         if seconds > 20 && self.rng.chance(1, 3) {
             self.add(second + seconds - 3, &Action::Forget { node });

@@ -121,12 +121,7 @@ fn generated_histories_keep_the_laws() {
         }
     }
     println!("{counts:?}");
-    if seeds.has_all_fixed() {
-        for (what, minimum) in MINIMUMS {
-            let count = counts.get(what).copied().unwrap_or(0);
-            assert!(count >= minimum, "only {count} {what}, and not {minimum}");
-        }
-    }
+    seeds.assert_minimums(&counts, &MINIMUMS);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use bellwether_job::RunOn;
 use bellwether_job::node_files::{NodeFile, NodeFiles};
 use serde_json::{Value, json};
 
-use super::super::fleet::{Fleet, items, ms_of, text};
+use super::super::fleet::{Fleet, chain_due_of, items, second_of, text};
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::super::script::Script;
@@ -341,7 +341,7 @@ impl Stage {
     fn note(&mut self, kind: OrderKind, job: &str, run: &Value) {
         let at_ms = self.now();
         let node = run["node_name"].as_str().unwrap_or_default().to_owned();
-        let due_s = due_of(run);
+        let due_s = chain_due_of(run);
         self.history.orders.push(Order { kind, at_ms, job: job.to_owned(), node, due_s });
     }
 
@@ -391,7 +391,9 @@ impl Stage {
     /// The oldest come first.
     fn open_runs(&mut self) -> Vec<Value> {
         let mut open = items(&self.fleet.get("/v1/busy?output_size_limit=0")).to_vec();
-        open.sort_by_key(|run| (due_of(run), run["group"].as_u64(), run["node_name"].to_string()));
+        open.sort_by_key(|run| {
+            (chain_due_of(run), run["group"].as_u64(), run["node_name"].to_string())
+        });
         open
     }
 
@@ -528,7 +530,7 @@ impl Stage {
                 job: witness.section().to_owned(),
                 node: witness.node.clone(),
                 due_s: witness.due_s(),
-                group: witness.id.split('-').next().unwrap_or_default().to_owned(),
+                group: witness.group().to_owned(),
                 attempt: witness.attempt,
                 trigger: witness.trigger.clone(),
                 from_ms,
@@ -539,15 +541,6 @@ impl Stage {
         history.processes.sort_by_key(|process| process.from_ms);
         history
     }
-}
-
-fn second_of(time: &Value) -> Option<i64> {
-    Some(ms_of(time.as_str()?).div_euclid(1_000))
-}
-
-/// The due time of the first job in the chain of `run`.
-fn due_of(run: &Value) -> Option<i64> {
-    second_of(&run["parent_scheduled_for"]).or(second_of(&run["scheduled_for"]))
 }
 
 fn record_of(job: &str, shown: &Value) -> Record {

@@ -12,7 +12,7 @@ use super::super::script::Script;
 use super::generator::{Course, DEFAULT_VALUE, Draft, Event, OTHER_VALUES, Swarm};
 use super::story::{Catchup, Concurrency, Keys, RunOn, Schedule, Scope, Version};
 use super::trial::{Trial, Wish};
-use super::users::chain_due_of;
+use super::users::chain_due_ms;
 use crate::tests::witness::{Behaviour, USUAL_MS, Witness};
 
 /// How often the users of a script look at the states, and do what is on their agenda.
@@ -252,7 +252,7 @@ impl Trial {
         for run in self.open_runs() {
             if run["job_name"] == name
                 && node.as_ref().is_none_or(|node| run["node_name"] == *node)
-                && due_ms.is_none_or(|due_ms| chain_due_of(&run) == due_ms)
+                && due_ms.is_none_or(|due_ms| chain_due_ms(&run) == due_ms)
             {
                 return self.kill(job, &run);
             }

@@ -8,13 +8,14 @@ use bellwether_base::rng::stable_hash;
 use bellwether_scheduler::store::{Entry, Operation, Record, Subject};
 use serde_json::Value;
 
+use super::super::fleet::items;
 use super::diary;
 use super::generator::{Course, DEFAULT_VALUE};
 use super::story::{Ack, End, Place, Stamp};
 use super::story::{Job, Process, Request, Run, Schedule, Scope, Story, Trigger, Version};
 use super::time::{FOREVER, Span, Track, moment, span};
 use super::trial::{Trial, Wish};
-use super::users::{items, parse_time, time_of};
+use super::users::time_of;
 use crate::tests::disk::decode;
 use crate::tests::witness::{EDITION, PARAMETER, ProcessEnd, Witness};
 use crate::tests::world::BEGIN;
@@ -353,11 +354,10 @@ impl Trial {
                 _ if journal.follows_parent(group) => Trigger::Parent,
                 _ => by_users.get(&group).copied().unwrap_or(Trigger::Leader),
             };
-            let due = witness.parent_scheduled_for.as_ref().unwrap_or(&witness.scheduled_for);
             let place = self.jobs[job].keys.place(*node);
             let new = Run {
                 job,
-                due: parse_time(due).expect("a time"),
+                due: 1_000 * witness.due_s(),
                 place,
                 group,
                 trigger,

@@ -4,7 +4,7 @@ use super::super::machine::{MS, SECOND};
 use super::super::network::Weather;
 use super::super::plan::Fault;
 use super::actions::Action;
-use super::generator::{Event, between, pick};
+use super::generator::{Event, between};
 use super::owed::GRID_MS;
 use super::time::span;
 use super::trial::{Happening, Trial, Wish};
@@ -32,8 +32,8 @@ impl Trial {
     pub(super) fn draw_fault(&mut self, event: Event) {
         let count = self.swarm.nodes;
         let any = self.rng.below(count as u64) as usize;
-        let mut at = pick(&mut self.rng, &[any, any, self.swarm.home, self.swarm.last()]);
-        let most_ms = pick(&mut self.rng, &[4_000, 25_000, 45_000, 45_000, 80_000]);
+        let mut at = self.rng.pick(&[any, any, self.swarm.home, self.swarm.last()]);
+        let most_ms = self.rng.pick(&[4_000, 25_000, 45_000, 45_000, 80_000]);
         let mut ms = between(&mut self.rng, most_ms / 3, most_ms);
         match event {
             Event::Failover => at = self.world.leader().unwrap_or(at),
@@ -150,9 +150,9 @@ impl Trial {
     pub(super) fn draw_clocks(&mut self, event: Event) {
         let mut ms = between(&mut self.rng, 3_000, 20_000);
         let error_ms = match event {
-            Event::ClockAhead => pick(&mut self.rng, &[30 * HOUR_MS, YEAR_MS]),
-            Event::ClockBack => pick(&mut self.rng, &[-45 * MINUTE_MS, -4 * HOUR_MS, -YEAR_MS]),
-            _ => pick(&mut self.rng, &[-45 * MINUTE_MS, -45 * MINUTE_MS, -BEGIN]),
+            Event::ClockAhead => self.rng.pick(&[30 * HOUR_MS, YEAR_MS]),
+            Event::ClockBack => self.rng.pick(&[-45 * MINUTE_MS, -4 * HOUR_MS, -YEAR_MS]),
+            _ => self.rng.pick(&[-45 * MINUTE_MS, -45 * MINUTE_MS, -BEGIN]),
         };
         if error_ms == -BEGIN && self.rng.chance(1, 2) {
             ms = BELIEF_MS;

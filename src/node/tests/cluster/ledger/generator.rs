@@ -92,10 +92,6 @@ pub(super) struct Draft {
     pub(super) edition: usize,
 }
 
-pub(super) fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
-    all[rng.below(all.len() as u64) as usize]
-}
-
 /// A number from `least` to `most`.
 pub(super) fn between(rng: &mut Rng, least: i64, most: i64) -> i64 {
     least + rng.below((most - least + 1) as u64) as i64
@@ -118,7 +114,7 @@ impl Course {
 
 impl Swarm {
     pub(super) fn drawn(rng: &mut Rng, course: Course) -> Self {
-        let (voters, nodes) = pick(rng, &[(1, 1), (1, 2), (1, 3), (1, 3), (1, 3), (3, 4)]);
+        let (voters, nodes) = rng.pick(&[(1, 1), (1, 2), (1, 3), (1, 3), (1, 3), (3, 4)]);
         let mut features = Vec::new();
         for &feature in Feature::ALL {
             let is_basic = matches!(feature, Feature::Child | Feature::RunOnParent);
@@ -194,7 +190,7 @@ impl Swarm {
             } else if let Schedule::Every(period_ms) = version.schedule
                 && self.uses(rng, Feature::Spread)
             {
-                keys.spread_ms = Some(pick(rng, &[period_ms, GRID_MS]));
+                keys.spread_ms = Some(rng.pick(&[period_ms, GRID_MS]));
             }
             let name = char::from(b'a' + at as u8).to_string();
             let mut job = Draft { name, parent, keys, version, edition: 0 };
@@ -258,12 +254,12 @@ impl Swarm {
             run_on: if self.uses(rng, Feature::RunOnAll) { RunOn::All } else { RunOn::Any },
             pinned: None,
             is_from_file: parent.map_or(self.uses(rng, Feature::File), |it| it.is_from_file),
-            deadline_ms: pick(rng, &[3_000, 4_000, 8_000]),
+            deadline_ms: rng.pick(&[3_000, 4_000, 8_000]),
             window_ms: None,
             catchup_max: None,
-            queue_max: pick(rng, &[1, 1, 3]),
+            queue_max: rng.pick(&[1, 1, 3]),
             retries: if self.uses(rng, Feature::Retries) { 1 + rng.below(2) } else { 0 },
-            backoff_ms: pick(rng, &[300, 2_000]),
+            backoff_ms: rng.pick(&[300, 2_000]),
             lock_timeout_ms: None,
             spread_ms: None,
             warn_after_ms: None,
@@ -285,13 +281,13 @@ impl Swarm {
             keys.run_on = RunOn::All;
         }
         if self.uses(rng, Feature::CatchupWindow) {
-            keys.window_ms = Some(pick(rng, &[12_000, 25_000, 600_000]));
+            keys.window_ms = Some(rng.pick(&[12_000, 25_000, 600_000]));
         }
         if self.uses(rng, Feature::CatchupMax) {
-            keys.catchup_max = Some(pick(rng, &[1, 2, 3]));
+            keys.catchup_max = Some(rng.pick(&[1, 2, 3]));
         }
         if !keys.is_from_file && self.uses(rng, Feature::Lock) && rng.chance(2, 3) {
-            keys.lock_timeout_ms = Some(pick(rng, &[3_000, 9_000]));
+            keys.lock_timeout_ms = Some(rng.pick(&[3_000, 9_000]));
         }
         // A clock that is ahead would catch up the last due times, and later pass them again.
         let may_expire = parent.is_none() && !self.events.contains(&Event::ClockAhead);
@@ -302,7 +298,7 @@ impl Swarm {
     }
 
     fn version(&self, rng: &mut Rng, is_child: bool) -> Version {
-        let period_ms = pick(rng, &[5_000, 10_000, 10_000, 20_000, 30_000]);
+        let period_ms = rng.pick(&[5_000, 10_000, 10_000, 20_000, 30_000]);
         let mut concurrencies = vec![Concurrency::Allow];
         for (feature, concurrency) in [
             (Feature::Forbid, Concurrency::Forbid),
@@ -322,11 +318,11 @@ impl Swarm {
         };
         Version {
             schedule: if is_child { Schedule::Never } else { Schedule::Every(period_ms) },
-            concurrency: pick(rng, &concurrencies),
+            concurrency: rng.pick(&concurrencies),
             catchup,
-            fails_percent: pick(rng, &[0, 0, 15, 50]),
+            fails_percent: rng.pick(&[0, 0, 15, 50]),
             lasts_min_ms: 0,
-            lasts_max_ms: pick(rng, &[300, 300, 2_500, 2_500, 9_000, 16_000]),
+            lasts_max_ms: rng.pick(&[300, 300, 2_500, 2_500, 9_000, 16_000]),
         }
     }
 }

@@ -141,10 +141,8 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     }
     println!("{UNTOLD}: {}\n{NEEDLESS}: {}", count(UNTOLD), count(NEEDLESS));
     assert!(failed.is_empty(), "the books do not balance with the seeds {failed:?}");
+    seeds.assert_minimums(&counts, &MINIMUMS);
     if seeds.has_all_fixed() {
-        for (what, minimum) in MINIMUMS {
-            assert!(count(what) >= minimum, "only {} {what}, and not {minimum}", count(what));
-        }
         assert!(coverage.pairs_met() >= PAIRS_MIN, "too few pairs have met");
         assert!(100 * doubts <= TWO_ANSWERS_MAX * unstarted, "the model allows too much");
     }

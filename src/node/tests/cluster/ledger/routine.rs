@@ -5,7 +5,7 @@ use bellwether_base::rng::Rng;
 use super::super::machine::{MS, NEVER, SECOND};
 use super::super::plan::Fault;
 use super::actions::Action;
-use super::generator::{Course, Draft, Event, Swarm, between, pick};
+use super::generator::{Course, Draft, Event, Swarm, between};
 use super::owed::GRID_MS;
 use super::story::{Concurrency, Schedule, Version};
 use super::time::{FOREVER, moment, span};
@@ -28,14 +28,14 @@ impl Swarm {
         if job.parent.is_some() {
             return;
         }
-        version.concurrency = pick(rng, &[Concurrency::Allow, Concurrency::Forbid]);
-        version.schedule = Schedule::Every(pick(rng, &[10_000, 30_000]));
+        version.concurrency = rng.pick(&[Concurrency::Allow, Concurrency::Forbid]);
+        version.schedule = Schedule::Every(rng.pick(&[10_000, 30_000]));
         match rng.below(3) {
             0 => {}
             1 => keys.warn_after_ms = Some(10 * SLOW_MS),
             _ => {
                 let once = [Schedule::Daily(SETUP_MS), Schedule::At(SETUP_MS)];
-                version.schedule = pick(rng, &[once[0], once[1], Schedule::Every(30_000)]);
+                version.schedule = rng.pick(&[once[0], once[1], Schedule::Every(30_000)]);
                 *version = slowed(*version);
             }
         }
@@ -47,14 +47,14 @@ impl Swarm {
         if job.parent.is_some() {
             return;
         }
-        keys.warn_after_ms = pick(rng, &[None, None, Some(40_000), Some(80_000)]);
-        version.lasts_min_ms = pick(rng, &[1_000, 15_000, 15_000, 95_000]);
+        keys.warn_after_ms = rng.pick(&[None, None, Some(40_000), Some(80_000)]);
+        version.lasts_min_ms = rng.pick(&[1_000, 15_000, 15_000, 95_000]);
         version.lasts_max_ms = version.lasts_min_ms + 5_000;
-        version.fails_percent = pick(rng, &[0, 0, 100]);
+        version.fails_percent = rng.pick(&[0, 0, 100]);
         version.schedule = Schedule::Daily(GRID_MS * between(rng, 2, 4));
         if rng.chance(1, 4) {
             version.schedule = Schedule::Every(30_000);
-            version.concurrency = pick(rng, &[Concurrency::Replace, Concurrency::Forbid]);
+            version.concurrency = rng.pick(&[Concurrency::Replace, Concurrency::Forbid]);
         }
     }
 }

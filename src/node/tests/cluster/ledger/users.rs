@@ -1,13 +1,13 @@
 //! The course of a simulation, and what its users do.
 
-use bellwether_cron::civil;
 use bellwether_http::Method;
 use bellwether_job::node_files::{NodeFile, NodeFiles};
 use serde_json::{Value, json};
 
+use super::super::fleet::{chain_due_of, items, second_of};
 use super::super::machine::Machine;
 use super::actions::Action;
-use super::generator::{ACTIVE_MS, Draft, Event, between, pick, time_text};
+use super::generator::{ACTIVE_MS, Draft, Event, between, time_text};
 use super::generator::{Course, DEFAULT_VALUE, OTHER_VALUES};
 use super::owed::GRID_MS;
 use super::story::{Concurrency, Schedule, Scope, Version};
@@ -15,7 +15,6 @@ use super::time::{moment, span};
 use super::trial::{Happening, Trial, Wish};
 use crate::Input;
 use crate::tests::witness::PARAMETER;
-use crate::tests::world::BEGIN;
 
 /// How often a user asks for the reruns of a job at the end. Each plan has at most 100.
 const ROUNDS_MAX: usize = 3;
@@ -66,10 +65,10 @@ impl Trial {
             let now = self.now();
             let is_calm = self.nodes.iter().all(|node| !node.shaky.meets(span(now - 6_000, now)));
             if !faults.is_empty() && self.rng.chance(1, if is_calm { 14 } else { 120 }) {
-                let fault = pick(&mut self.rng, &faults);
+                let fault = self.rng.pick(&faults);
                 self.draw_fault(fault);
             } else if !actions.is_empty() && self.rng.chance(1, 6) {
-                let action = pick(&mut self.rng, &actions);
+                let action = self.rng.pick(&actions);
                 self.draw_action(action);
                 end += (self.now() - now - 20_000).max(0);
             }
@@ -141,9 +140,9 @@ impl Trial {
     fn draw_action(&mut self, event: Event) {
         let job = self.rng.below(self.jobs.len() as u64) as usize;
         let node = self.rng.below(self.swarm.nodes as u64) as usize;
-        let node = pick(&mut self.rng, &[node, self.swarm.home]);
+        let node = self.rng.pick(&[node, self.swarm.home]);
         let now = self.now();
-        let most_s = pick(&mut self.rng, &[4, 12, 30]);
+        let most_s = self.rng.pick(&[4, 12, 30]);
         let end = (now / 1_000 + between(&mut self.rng, 2, most_s)) * 1_000;
         let is_root = self.jobs[job].parent.is_none();
         let name = self.jobs[job].name.clone();
@@ -152,7 +151,7 @@ impl Trial {
         let is_first = !self.happenings.iter().any(|it| it.event.sets_clock());
         match event {
             Event::Rerun => {
-                let most = pick(&mut self.rng, &[1, 6]);
+                let most = self.rng.pick(&[1, 6]);
                 self.act(Action::Rerun { job: name, most });
             }
             Event::Backfill if is_root => self.backfill(job),
@@ -202,7 +201,7 @@ impl Trial {
         if let Some(job) = self.jobs.iter().position(Draft::is_manual) {
             self.run_manually(job);
             if self.rng.chance(1, 15) {
-                let value = pick(&mut self.rng, &OTHER_VALUES).to_owned();
+                let value = self.rng.pick(&OTHER_VALUES).to_owned();
                 self.act(Action::NewDefault { job: self.jobs[job].name.clone(), value });
                 self.chores.push("new defaults");
             }
@@ -222,7 +221,7 @@ impl Trial {
             let value = match self.swarm.course {
                 Course::Unattended => OTHER_VALUES[0],
                 _ if self.jobs[job].is_manual() && self.rng.chance(1, 4) => DEFAULT_VALUE,
-                _ => pick(&mut self.rng, &OTHER_VALUES),
+                _ => self.rng.pick(&OTHER_VALUES),
             };
             self.act(Action::Run { job: self.jobs[job].name.clone(), value: value.to_owned() });
         }
@@ -446,7 +445,7 @@ impl Trial {
         if let Some(job) = job {
             let node = run["node_name"].as_str().map(str::to_owned);
             let name = self.jobs[job].name.clone();
-            self.note(&Action::Kill { job: name, node, due_ms: Some(chain_due_of(&run)) });
+            self.note(&Action::Kill { job: name, node, due_ms: Some(chain_due_ms(&run)) });
             self.kill(job, &run);
         }
     }
@@ -457,7 +456,7 @@ impl Trial {
 
     pub(super) fn kill(&mut self, job: usize, run: &Value) {
         let id = run["id"].as_str().expect("an ID").to_owned();
-        let wish = Wish::Kill { job, id, due: chain_due_of(run) };
+        let wish = Wish::Kill { job, id, due: chain_due_ms(run) };
         self.wish_for(Event::Kill, wish, self.now(), None);
     }
 
@@ -494,20 +493,11 @@ impl Wish {
     }
 }
 
-pub(super) fn items(list: &Value) -> &[Value] {
-    list.as_array().unwrap_or_else(|| panic!("this is no list: {list}"))
-}
-
-/// The due time of the first job in the chain of `run`.
-pub(super) fn chain_due_of(run: &Value) -> i64 {
-    time_of(&run["parent_scheduled_for"]).or(time_of(&run["scheduled_for"])).expect("a due time")
-}
-
-pub(super) fn time_of(value: &Value) -> Option<i64> {
-    parse_time(value.as_str()?)
+pub(super) fn chain_due_ms(run: &Value) -> i64 {
+    1_000 * chain_due_of(run).expect("a due time")
 }
 
 /// The time, in whole seconds. That of a manual run has a fraction.
-pub(super) fn parse_time(text: &str) -> Option<i64> {
-    Some((civil::parse_rfc3339(text)?.0 - BEGIN).div_euclid(1_000) * 1_000)
+pub(super) fn time_of(value: &Value) -> Option<i64> {
+    Some(1_000 * second_of(value)?)
 }

@@ -185,17 +185,17 @@ impl History {
         let root = json!({
             "name": ROOT, "schedule": SCHEDULE, "run_on": "all", "catchup": "all",
             "start_deadline": format!("{}s", START_DEADLINE_MS / 1_000),
-            "timeout": self.pick(&["", "", "50s"]),
+            "timeout": self.rng.pick(&["", "", "50s"]),
         });
-        let lasts_max_ms = self.pick(&[3_000, 60_000, 60_000]);
+        let lasts_max_ms = self.rng.pick(&[3_000, 60_000, 60_000]);
         self.create_step(root, lasts_max_ms);
         let mut children: Vec<Child> = Vec::new();
         let mut parents = vec![ROOT.to_owned()];
         for number in 1..=2 + self.rng.below(4) {
             let is_barrier = self.rng.chance(1, 5);
             let newest = parents.len() - 1;
-            let parent = if is_barrier { 0 } else { self.pick(&[newest, newest, newest / 2]) };
-            let on = self.pick(&["success", "success", "failure", "always"]);
+            let parent = if is_barrier { 0 } else { self.rng.pick(&[newest, newest, newest / 2]) };
+            let on = self.rng.pick(&["success", "success", "failure", "always"]);
             let child = Child {
                 name: format!("j{number}"),
                 parent: parents[parent].clone(),
@@ -216,10 +216,10 @@ impl History {
     }
 
     fn create_step(&mut self, mut job: Value, lasts_max_ms: u64) {
-        job["retries"] = self.pick(&[0, 0, 1]).into();
+        job["retries"] = self.rng.pick(&[0, 0, 1]).into();
         job["skip_codes"] = IDLE_CODE.to_string().into();
-        let mut env = env(self.pick(&[0, 20, 40]), lasts_max_ms);
-        env[IDLE_PERCENT] = self.pick(&["0", "0", "30"]).into();
+        let mut env = env(self.rng.pick(&[0, 20, 40]), lasts_max_ms);
+        env[IDLE_PERCENT] = self.rng.pick(&["0", "0", "30"]).into();
         if job["name"] == ROOT && lasts_max_ms > 3_000 {
             job["retries"] = 0.into();
         }
@@ -235,7 +235,7 @@ impl History {
         let is_present = self.fleet.world.machines[worker].node.is_some();
         let fault = if is_quiet && is_present { self.rng.below(6) } else { 5 };
         if fault < 2 {
-            let away_ms = self.pick(&[50_000, 170_000]);
+            let away_ms = self.rng.pick(&[50_000, 170_000]);
             self.say("outages", &node_name(worker));
             self.fleet.world.fault(Fault::Stop(worker, away_ms * MS));
         }
@@ -255,7 +255,7 @@ impl History {
                 self.fleet.post(&path, &Value::Null);
             }
         }
-        let delay_ms = self.pick(&[100, 600, 1_600, 9_000]);
+        let delay_ms = self.rng.pick(&[100, 600, 1_600, 9_000]);
         self.fleet.pass_until(begin + 1_000 + delay_ms);
         match self.rng.below(6) {
             0..3 => self.fail_over(),

@@ -70,12 +70,7 @@ fn search(name: &'static str, fixed: u64, live: fn(u64) -> Counts, minimums: &[(
     }
     println!("{counts:#?}");
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    if seeds.has_all_fixed() {
-        for (what, minimum) in minimums {
-            let count = counts.get(what).copied().unwrap_or(0);
-            assert!(count >= *minimum, "only {count} {what}, and not {minimum}");
-        }
-    }
+    seeds.assert_minimums(&counts, minimums);
 }
 
 #[track_caller]
@@ -113,10 +108,6 @@ impl History {
             machine.clock.drift = 0;
         }
         Self { fleet, rng, hosts, failovers: Vec::new(), reruns: Vec::new(), counts: Counts::new() }
-    }
-
-    fn pick<T: Copy>(&mut self, values: &[T]) -> T {
-        values[self.rng.below(values.len() as u64) as usize]
     }
 
     fn count(&mut self, what: &'static str) {
@@ -190,7 +181,7 @@ impl History {
     fn attempts(&self, job: &str) -> Vec<Attempts<'_>> {
         let mut of_fires = BTreeMap::<(&str, &str), Vec<&Witness>>::new();
         for process in self.fleet.processes().filter(|it| it.job == job) {
-            of_fires.entry((group_of(process), &process.node)).or_default().push(process);
+            of_fires.entry((process.group(), &process.node)).or_default().push(process);
         }
         let mut all = Vec::from_iter(of_fires.into_values().map(Attempts));
         for attempts in &mut all {
@@ -209,10 +200,6 @@ impl History {
             println!("{from}-{to:?} {job} {id} {end:?} {parent_scheduled_for:?} {parent_result:?}");
         }
     }
-}
-
-fn group_of(process: &Witness) -> &str {
-    process.id.split('-').next().unwrap_or_default()
 }
 
 impl<'a> Attempts<'a> {

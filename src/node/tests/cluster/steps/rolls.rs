@@ -11,7 +11,7 @@ use super::super::fleet::node_name;
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::{Attempts, Counts, History, PERIOD_MS, PERIODS, SCHEDULE, SERVERS};
-use super::{check_detects, ended_ms, env, group_of, search, started_ms};
+use super::{check_detects, ended_ms, env, search, started_ms};
 use crate::tests::witness::ENDS;
 
 const FEW_AT_A_TIME: &str = "at most N hosts are unfinished";
@@ -68,12 +68,12 @@ fn live_on(hosts: usize, at_a_time: usize, rng: Rng) -> Counts {
     for _ in 0..history.rng.below(3) {
         ends[history.pick_worker()] = b'F';
     }
-    let mut broken = env(history.pick(&[0, 0, 20]), 3_000);
+    let mut broken = env(history.rng.pick(&[0, 0, 20]), 3_000);
     broken[ENDS] = String::from_utf8(ends).unwrap().into();
     let job = json!({
         "name": JOB, "schedule": SCHEDULE, "command": "work", "env": broken, "run_on": "all",
-        "rolling": at_a_time, "retries": history.pick(&[0, 1]), "start_deadline": "30s",
-        "concurrency": history.pick(&["allow", "forbid"]),
+        "rolling": at_a_time, "retries": history.rng.pick(&[0, 1]), "start_deadline": "30s",
+        "concurrency": history.rng.pick(&["allow", "forbid"]),
     });
     println!("{job}");
     history.fleet.post("/v1/jobs", &job);
@@ -131,7 +131,7 @@ impl History {
             }
         }
         let mut failing = BTreeSet::new();
-        for roll in all.chunk_by(|one, next| group_of(one.first()) == group_of(next.first())) {
+        for roll in all.chunk_by(|one, next| one.first().group() == next.first().group()) {
             if !failing.is_empty() {
                 seen.push("rolls that begin with failing hosts");
             }

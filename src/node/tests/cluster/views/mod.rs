@@ -94,11 +94,7 @@ fn each_view_tells_what_the_processes_have_done() {
     }
     println!("{seen:?}");
     assert!(failed.is_empty(), "the views are wrong with the seeds {failed:?}");
-    for (what, minimum) in MINIMUMS {
-        let count = seen.get(what).copied().unwrap_or(0);
-        let is_enough = count >= minimum || !seeds.has_all_fixed();
-        assert!(is_enough, "only {count} {what}, and {minimum} are expected");
-    }
+    seeds.assert_minimums(&seen, &MINIMUMS);
 }
 
 /// In this simulation, one fire of the child fails and another one of that second is missed.
