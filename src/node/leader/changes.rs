@@ -10,7 +10,7 @@ use bellwether_api::{self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, 
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
 use bellwether_http::Response;
-use bellwether_scheduler::store::{Job, Operation, Record, RequestKey, StateChange};
+use bellwether_scheduler::store::{Job, JobPut, Operation, Record, RequestKey, StateChange};
 
 use super::{Leader, LeaderContext, NO_LONGER_LEADS};
 use crate::BY_NODE;
@@ -175,17 +175,17 @@ impl Leader {
             return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
         let unpauses = matches!(record, Record::Operation(operation) if operation.unpauses())
-            || replaces_expired_pause(view, record);
+            || extends_expired_pause(view, record);
         if unpauses && !may_unpause(view) {
             let message = "due times from before the pause are still being decided; try again";
             return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
         // The change would skip due times that can't be decided.
-        let moves_mark = match record {
+        let skips = match record {
             Record::Operation(operation) => operation.pauses() || operation.unpauses(),
-            _ => record.job_put().is_some_and(|put| put.mark.is_some() || put.facts.disabled),
+            _ => record.job_put().is_some_and(moves_mark),
         };
-        if moves_mark && !view.clock.is_trusted() {
+        if skips && !view.clock.is_trusted() {
             return Some(clock_untrusted());
         }
         None
@@ -371,9 +371,21 @@ impl Leader {
     }
 }
 
-/// Whether `record` begins a pause although the end of the last one is still to be recorded.
-pub(super) fn replaces_expired_pause(view: View<'_>, record: &Record) -> bool {
-    matches!(record, Record::Operation(operation) if operation.pauses()) && view.has_pause_expired()
+/// Whether `record` would skip the due times since the end of a pause, which is still to be
+/// recorded.
+pub(super) fn extends_expired_pause(view: View<'_>, record: &Record) -> bool {
+    let skips = match record {
+        Record::Operation(operation) => operation.pauses(),
+        _ => record
+            .job_put()
+            .is_some_and(|put| moves_mark(put) && view.state().job_named(&put.name).is_some()),
+    };
+    skips && view.has_pause_expired()
+}
+
+/// Whether the due times that are undecided before `put` can no longer be decided after it.
+fn moves_mark(put: &JobPut) -> bool {
+    put.mark.is_some() || put.facts.disabled
 }
 
 /// Whether all due times from before the pause are decided. Its end would skip the others.

@@ -10,7 +10,7 @@ use bellwether_job::Spec;
 use bellwether_scheduler::store::{Facts, Job, JobPut, Operation, Record};
 
 use super::absences::{end_drains, timed_drains};
-use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
+use super::changes::{extends_expired_pause, keep_decided_due_times, may_unpause};
 use super::{Leader, LeaderContext};
 use crate::BY_SCHEDULER;
 use crate::effect::Level;
@@ -36,14 +36,14 @@ impl Leader {
         end_drains(cx);
     }
 
-    /// Ends the expired pause or suspension that `change` would replace, and so extend over the due
-    /// times since its end. Returns whether the change must wait for that record.
+    /// Ends the expired pause or suspension that `change` would extend over the due times since
+    /// its end. Returns whether the change must wait for that record.
     pub(super) fn end_replaced(
         &mut self,
         cx: &mut LeaderContext<'_>,
         change: &ChangeRequest,
     ) -> bool {
-        if replaces_expired_pause(cx.view(), &change.record) {
+        if extends_expired_pause(cx.view(), &change.record) {
             end_pause(cx);
             return true;
         }
@@ -168,15 +168,15 @@ mod tests {
 
     #[test]
     fn a_second_suspension_does_not_cover_the_due_times_since_the_end_of_the_first() {
-        for (begin, end) in
-            [("/v1/jobs/a/disable", "/v1/jobs/a/enable"), ("/v1/pause?skip", "/v1/unpause")]
-        {
+        let disable = ["/v1/jobs/a/disable", "/v1/jobs/a/enable"];
+        let pause = ["/v1/pause?skip", "/v1/unpause"];
+        for ([first, _], [begin, end]) in [(disable, disable), (pause, pause), (pause, disable)] {
             let mut node =
                 node_after(records(&Spec { catchup: Catchup::All, ..every_second() }), 0);
             sync(&mut node);
             node.handle(Input::Tick, at(2));
             sync(&mut node);
-            ask(&mut node, Method::Post, begin, r#"{"for":"4s"}"#);
+            ask(&mut node, Method::Post, first, r#"{"for":"4s"}"#);
             sync(&mut node);
             node.handle(Input::Tick, at(3));
             // The leader has stalled, and the request is the first thing that it handles.
@@ -187,7 +187,7 @@ mod tests {
             }
             node.handle(Input::Tick, at(11));
             sync(&mut node);
-            assert_eq!(fired(&node), [1, 2, 6, 7, 8, 11], "{begin}");
+            assert_eq!(fired(&node), [1, 2, 6, 7, 8, 11], "{first} {begin}");
         }
     }
 
