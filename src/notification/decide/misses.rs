@@ -98,7 +98,11 @@ fn is_unnamed(incident: &Incident, misses: &[&Incident], unexamined: Index) -> b
         return false;
     }
     let mut examined = misses.iter().filter(|other| other.opened < unexamined);
-    !examined.any(|other| other.since == incident.since && other.values == incident.values)
+    !examined.any(|other| {
+        other.since == incident.since
+            && other.due.last == incident.due.last
+            && other.values == incident.values
+    })
 }
 
 /// Whether `incident` says more than the `alert` that a recipient has got.

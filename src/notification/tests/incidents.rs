@@ -159,6 +159,28 @@ fn a_miss_in_the_millisecond_of_the_last_message_is_sent() {
 }
 
 #[test]
+fn a_message_does_not_stand_for_another_due_time_that_is_missed_in_its_millisecond() {
+    let (mut world, _) = decided(100, "wait");
+    let job = world.state.job_named("a").unwrap().id;
+    let spec = Spec::from_bytes(&world.state.job(job).unwrap().spec).unwrap();
+    let mut for_all_nodes = put(spec);
+    for_all_nodes.job_put_mut().unwrap().facts.per_node = true;
+    world.apply("03:30", for_all_nodes);
+    let mut watch = Watch::new(&world.state, &[], false);
+    for (due, reason, node) in
+        [("03:58", SkipReason::WindowPassed, None), ("03:59", SkipReason::Drained, Some(node()))]
+    {
+        world.apply("04:00", Record::Skip(Skip { reason, node, ..world.skip(job, due) }));
+        watch.applied(&world.state, &StateChange::Members);
+        let changes =
+            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("04:00"));
+        let kinds = Vec::from_iter(changes.decided.iter().map(|it| it.kind));
+        assert_eq!(kinds, [NotificationKind::Missed], "{due}");
+        world.apply("04:00", Record::Notifications(Box::new(changes)));
+    }
+}
+
+#[test]
 fn two_failures_with_the_same_values_before_one_decision_are_sent_once() {
     let (mut world, _) = decided(100, "wait");
     let job = world.state.job_named("a").unwrap().id;
