@@ -55,11 +55,7 @@ pub(super) fn incidents(story: &Story, job: usize) -> Vec<Incident<'_>> {
 /// When a user acknowledges `undone` or removes its node. `None` if it has gone with that node.
 fn end_by_user(story: &Story, job: usize, undone: &Outcome) -> Option<Stamp> {
     let removal = undone.node.and_then(|node| story.removals.get(&node));
-    // The work of a job that has had no other node is still wanted.
-    let removal = removal.filter(|removal| {
-        let mut runs = story.jobs[job].outcomes.iter().filter(|it| it.run.is_some());
-        runs.any(|it| it.node != undone.node && it.group < removal.index)
-    });
+    let removal = removal.filter(|removal| goes_on_without(story, job, undone.node, removal));
     if removal.is_some_and(|it| it.index <= undone.at.index) && undone.end != End::Lost {
         return None;
     }
@@ -67,6 +63,21 @@ fn end_by_user(story: &Story, job: usize, undone: &Outcome) -> Option<Stamp> {
     let acks = story.jobs[job].acks.iter().filter(|ack| ack.seen >= undone.at.index);
     let ends = acks.map(|ack| ack.at).chain(removal.copied());
     Some(ends.filter(|it| it.index > undone.at.index).min().unwrap_or(Stamp::NEVER))
+}
+
+/// The work of a removed `node` is still wanted if its job has had no other node, or if the others
+/// have last found nothing to do.
+fn goes_on_without(story: &Story, job: usize, node: Place, removal: &Stamp) -> bool {
+    let mut others = Vec::from_iter(&story.jobs[job].outcomes);
+    others.retain(|it| it.run.is_some() && it.node != node && it.group < removal.index);
+    let newest = others.iter().map(|it| it.group).max();
+    let was_idle = |other: &Outcome| {
+        let mut runs = story.runs.iter().filter(|run| run.job == job && run.group == other.group);
+        other.end == End::Idle
+            && runs
+                .any(|run| run.place == other.node && run.last().alive.until < removal.when.until)
+    };
+    others.iter().any(|it| Some(it.group) == newest && !was_idle(it))
 }
 
 /// The request for a removal may give up the runs of the node in records of their own.
@@ -119,7 +130,9 @@ impl<'a> Incident<'a> {
             success.end == End::Succeeded || (is_miss && !(success.is_rerun && has_failed));
         let Outcome { node, value, .. } = self.first();
         let whole = success.whole_due_time(&own.outcomes);
-        let is_done_without = !whole.contains_key(node)
+        let is_removed = |node| story.removals.get(&node).is_some_and(|it| *it < success.at);
+        let is_left_out = !whole.contains_key(node) || is_miss && node.is_some_and(is_removed);
+        let is_done_without = is_left_out
             && node.is_none_or(|node| !story.belongs_to(job, node, success.at.index))
             && (is_miss || !has_error(&whole));
         let is_unneeded = is_miss && whole.get(node) == Some(&End::Unneeded);
