@@ -21,6 +21,8 @@ struct Success {
     rank: Rank,
     /// Whether it was skipped or replaced on some nodes, so that a barrier is missed.
     is_partly_waived: bool,
+    /// Whether a node may have stopped a barrier before it was removed, so that it is missed.
+    may_be_stopped: bool,
     /// Whether a process has ended without a success, so that no barrier may start.
     has_failure: bool,
     /// False if it is unclear on which nodes the due time had to succeed.
@@ -82,6 +84,9 @@ fn work_after(story: &Story, job: usize, success: &Success) -> Work {
     work.may_start &= !success.has_failure || story.may_follow_twice(job, success.due);
     if success.is_partly_waived {
         work.endings.insert(Ending::Missed(Cause::ParentWaived));
+    }
+    if success.may_be_stopped {
+        work.endings.insert(Ending::Missed(Cause::Removal));
     }
     work.own_due = span(success.fire.from, work.turn.until);
     work
@@ -167,6 +172,9 @@ fn on_all_nodes(story: &Story, parent: usize, due: i64, earlier: &[Work]) -> Opt
         if !may_be_open && !success.is_partly_waived && !work.may_lack_record() {
             return None;
         }
+        let deadline = work.turn.from + story.jobs[work.job].keys.deadline_ms;
+        let earliest_end = runs.last().map_or(deadline, |run| run.last().alive.until);
+        success.may_be_stopped |= earliest_end <= removal.until;
         success.at.until = success.at.until.max(story.known_by(&[], removal.until));
     }
     // A rerun may use a node that was drained at first, and leave out one that is drained now.
@@ -196,6 +204,7 @@ impl Success {
             nodes: Vec::new(),
             rank: Rank::Ordinary,
             is_partly_waived: false,
+            may_be_stopped: false,
             has_failure: false,
             is_certain: true,
         }

@@ -65,6 +65,8 @@ pub(super) enum Cause {
     Deferred,
     /// The parent has succeeded on some nodes, and was waived on the others.
     ParentWaived,
+    /// The node on which the parent has lacked a success was removed.
+    Removal,
 }
 
 /// What `concurrency` does to a run, and to the due times behind it. A child has that of its
