@@ -19,7 +19,7 @@ pub(crate) const NOTHING_RUNS_TWICE: &str = "no due time runs again unless a use
 pub(crate) const SUCCESS_STAYS: &str = "a rerun repeats only what lacks a success";
 const MISS_HAS_CAUSE: &str = "a due time is missed only for a cause";
 const HAS_ONE_ENDING: &str = "each due time has exactly one ending";
-const ONLY_DUE_RUNS: &str = "only what is due runs";
+pub(super) const ONLY_DUE_RUNS: &str = "only what is due runs";
 const ONLY_DUE_IS_MISSED: &str = "only due times that did not run are missed or skipped";
 const KILL_HAS_CAUSE: &str = "a process is killed only by a user or by a newer due time";
 const LOSS_HAS_CAUSE: &str = "a run is lost only by a fault";
@@ -157,7 +157,9 @@ impl<'a> Books<'a> {
         }
         let mut when = moment(work.due);
         if self.is_child() {
-            when = span(work.own_due.from - 1_000, work.waits_until.unwrap_or(work.turn.until));
+            // A line has whole seconds, and so has the deadline until which a child waits.
+            let until = work.waits_until.map_or(work.turn.until, |until| until + 1_000);
+            when = span(work.own_due.from - 1_000, until);
         }
         let is_unnamed = |line: &&Line| line.count > Some(u64::from(line.parent_due.is_some()));
         there().filter(is_unnamed).filter(|line| line.times.meets(when)).collect()
