@@ -65,6 +65,12 @@ pub(super) fn scheduled(story: &Story, job: usize) -> Vec<Work> {
                 work.turn.from = work.turn.from.max(common.turn.from);
                 work.turn.until = work.turn.until.max(common.turn.until);
             }
+            // A clock that is ahead makes a one-off job due at once.
+            for (wrong, _) in story.wrong_clocks.iter().filter(|it| it.1 > 0) {
+                if own.versions.may(*wrong, |version| version.schedule == Schedule::At(due)) {
+                    work.turn.from = work.turn.from.min(wrong.from);
+                }
+            }
             if is_caught_up(story, job, due) {
                 work.rank = Rank::CaughtUp;
             }
