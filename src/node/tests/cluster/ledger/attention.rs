@@ -254,8 +254,15 @@ impl Attention<'_> {
         let reported = self.outcomes.iter().find(|it| alert.reports(it));
         let began = reported.map_or(alert.at - SLACK_MS, |it| it.at.when.from);
         let since = if alert.event == "unstable" || is_misdated { 0 } else { began };
-        let mut successes = self.outcomes.iter().filter(|it| it.end == End::Succeeded);
-        !lasts && successes.any(|it| it.at.when.meets(span(since, now.until)))
+        let successes = || self.outcomes.iter().filter(|it| it.end == End::Succeeded);
+        // A rerun with nothing to do shows that the work has moved to a node that has done it.
+        let has_moved = |it: &Outcome| {
+            it.end == End::Idle
+                && it.is_rerun
+                && successes().any(|done| done.due == it.due && done.node != it.node)
+        };
+        let mut recent = self.outcomes.iter().filter(|it| it.at.when.meets(span(since, now.until)));
+        !lasts && recent.any(|it| it.end == End::Succeeded || has_moved(it))
     }
 
     /// Whether `new` is about a node that has begun to fail since the last failure was sent.
