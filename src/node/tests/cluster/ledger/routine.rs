@@ -7,7 +7,7 @@ use super::super::plan::Fault;
 use super::actions::Action;
 use super::generator::{Course, Draft, Event, Swarm, between};
 use super::owed::GRID_MS;
-use super::story::{Concurrency, Schedule, Version};
+use super::story::{Concurrency, RunOn, Schedule, Version};
 use super::time::{FOREVER, moment, span};
 use super::trial::{Trial, Wish};
 
@@ -106,11 +106,12 @@ impl Trial {
     fn deploy(&mut self) {
         for job in 0..self.jobs.len() {
             let Draft { keys, mut version, .. } = self.jobs[job];
+            // `forbid` does not hold back the first run of a new node.
+            let may_be_overtaken = version.concurrency != Concurrency::Forbid
+                || self.is_scaled() && keys.run_on == RunOn::All;
             if keys.warn_after_ms.is_some() && self.now() < SETUP_MS {
                 version = slowed(version);
-            } else if self.now() > SETUP_MS
-                && (keys.warn_after_ms.is_some() || version.concurrency == Concurrency::Forbid)
-            {
+            } else if self.now() > SETUP_MS && (keys.warn_after_ms.is_some() || !may_be_overtaken) {
                 version = Version { lasts_min_ms: 0, lasts_max_ms: 300, ..version };
             }
             self.act(Action::Edit { job: self.jobs[job].name.clone(), version });
