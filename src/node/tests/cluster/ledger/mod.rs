@@ -134,7 +134,7 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let count = |what: &str| counts.get(what).copied().unwrap_or(0);
     let doubts = count("due times with two answers");
     let unstarted = count("due times without a process");
-    if !seeds.is_replay() {
+    if !seeds.is_replay() && failed.is_empty() {
         println!("{counts:#?}\n{}", coverage.report());
         let all = count("due times");
         println!("two answers for {doubts} of {all} due times, {unstarted} without a process");
@@ -210,8 +210,8 @@ impl Audit {
         }
     }
 
-    /// Prints the jobs with a complaint, and their parents. Times are in milliseconds, and jobs and
-    /// nodes are numbered from 0.
+    /// Prints the jobs with a complaint and their parents, or else all. Times are in milliseconds,
+    /// and jobs and nodes are numbered from 0.
     fn print_story(&self) {
         let story = &self.story;
         println!("{:?}\nshaky: {:?}, paused: {:?}", self.trial.swarm, story.shaky, story.paused);
@@ -225,6 +225,9 @@ impl Audit {
         let mut jobs = BTreeSet::new();
         for (job, _) in self.balance.complaints.values().flatten() {
             jobs.extend(std::iter::successors(Some(*job), |&job| story.jobs[job].parent));
+        }
+        if jobs.is_empty() {
+            jobs.extend(0..story.jobs.len());
         }
         for job in jobs {
             println!("{:?}", Job { outcomes: Vec::new(), ..story.jobs[job].clone() });
