@@ -30,8 +30,8 @@ pub(super) struct History {
     /// In the order of their starts.
     pub(super) processes: Vec<Process>,
     pub(super) records: Vec<Record>,
-    /// What `status` lists at the end.
-    pub(super) problems: Vec<String>,
+    /// The jobs that `status` lists at the end, each with its state.
+    pub(super) problems: Vec<(String, String)>,
     /// Each change with its response, for the reader of a find.
     pub(super) requests: Vec<String>,
 }

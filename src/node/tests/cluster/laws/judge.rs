@@ -180,7 +180,9 @@ impl<'a> Judge<'a> {
 
     /// That a clean-up comes before the next pass is a part of law 2, and only one of law 1.
     fn check_clean_ups(&mut self, pass: &Pass<'a>, process: &Process) {
-        if !self.history.problems.is_empty() || pass.is_retried(process) {
+        let mut problems = self.history.problems.iter();
+        let is_reported = problems.any(|(listed, _)| pass.jobs().any(|job| job == listed));
+        if is_reported || pass.is_retried(process) {
             return;
         }
         for clean_up in pass.clean_ups_from(&process.job) {

@@ -400,8 +400,7 @@ impl Stage {
     fn end_run(&mut self, run: &Value, verb: &str) {
         let name = text(&run["job_name"]);
         if self.post(&format!("/v1/jobs/{name}/executions/{}/{verb}", text(&run["id"]))).is_some() {
-            let job = name.split_once('.').map_or(name, |(job, _)| job);
-            self.note(OrderKind::Kill, job, run);
+            self.note(OrderKind::Kill, job_of(&run["job_name"]), run);
         }
     }
 
@@ -518,7 +517,7 @@ impl Stage {
         // `status --check` fails with each of these rows.
         let summary = self.fleet.get("/v1/summary?without-next");
         for row in items(&summary["triage"]["open"]) {
-            self.history.problems.push(format!("{} {}", row["name"], row["state"]));
+            self.history.problems.push((job_of(&row["name"]).to_owned(), row["state"].to_string()));
         }
         let mut history = self.history;
         for witness in self.fleet.processes() {
@@ -541,6 +540,11 @@ impl Stage {
         history.processes.sort_by_key(|process| process.from_ms);
         history
     }
+}
+
+/// The name that the script has for a job. That of a file ends with its host.
+fn job_of(name: &Value) -> &str {
+    text(name).split('.').next().unwrap_or_default()
 }
 
 fn record_of(job: &str, shown: &Value) -> Record {
