@@ -5,6 +5,9 @@
 # `make test`. Prints how many seeds each simulation has tried, and how to repeat a find.
 set -eu
 cd "$(dirname "$0")/.."
+case ${1:-} in
+'' | 0* | *[!0-9]*) echo "MINUTES must be a whole number above 0, but is '${1:-}'" >&2 && exit 2 ;;
+esac
 . tests/runner.sh
 open_logs
 record=$logs/record
@@ -59,8 +62,7 @@ hunt() (
     printf '%7d seeds  %-6s  %s\n' "$tried" "$result" "$2" | tee -a "$logs/results"
     if [ $result = FAILED ]; then
         # A test that ends at its first find names it in the last of these lines.
-        { grep -v '^hunting: ' "$log" | tail -n 200; grep '^hunting: ' "$log" | tail -n 1; } \
-            >>"$logs/finds" || :
+        { grep -v '^hunting: ' "$log"; grep '^hunting: ' "$log" | tail -n 1; } >>"$logs/finds" || :
     fi
 )
 

@@ -11,9 +11,11 @@
 //! A line that begins with `#` is a comment. The laws and the ledger each have their own verbs.
 //! Both repair everything after the last line, which may be an `end` that only lets time pass.
 
+use std::cell::Cell;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
+use std::sync::Once;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -95,7 +97,7 @@ impl Script {
     where
         A: Serialize + DeserializeOwned,
     {
-        let holds = |it: &Self| catch_unwind(AssertUnwindSafe(|| shows(it))).unwrap_or(false);
+        let holds = |it: &Self| quietly(|| shows(it)).unwrap_or(false);
         loop {
             self.remove_lines(&holds);
             let before = self.clone();
@@ -162,6 +164,24 @@ impl Script {
             }
         }
     }
+}
+
+/// Catches a panic of `attempt`, and does not print it. Other threads still print theirs.
+fn quietly<T>(attempt: impl FnOnce() -> T) -> Option<T> {
+    static HOOK: Once = Once::new();
+    thread_local!(static IS_QUIET: Cell<bool> = const { Cell::new(false) });
+    HOOK.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if !IS_QUIET.get() {
+                print(info);
+            }
+        }));
+    });
+    IS_QUIET.set(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(attempt));
+    IS_QUIET.set(false);
+    result.ok()
 }
 
 /// Each key at any depth of `value`, after the JSON pointer of its object.
