@@ -20,7 +20,6 @@ openssl openssl
 jq jq
 nginx-light nginx
 chromium chromium
-chromium-headless-shell chromium-headless-shell
 prometheus prometheus promtool
 prometheus-alertmanager prometheus-alertmanager
 faketime faketime
@@ -51,6 +50,9 @@ install_packages() {
     # One unreachable source must not prevent the installation.
     apt-get update || :
     DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$@"
+    # The tests of the dashboard are quicker with this one, but not every system has it.
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        chromium-headless-shell || :
     [ -d /run/systemd/system ] || return 0
     # Debian starts each daemon that it installs, but the tests start their own.
     for package; do
