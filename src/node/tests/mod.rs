@@ -42,14 +42,6 @@ fn a_node_keeps_its_promises_whatever_dies() {
     assert!(has_all || !seeds.has_all_fixed(), "no restore was in force, or no step back");
 }
 
-/// In each of these worlds, a disabled job is due between the parts of a restore and its commit.
-#[test]
-fn a_slow_restore_that_enables_a_job_catches_up_nothing() {
-    for seed in [809, 1_105, 1_701] {
-        life(seed);
-    }
-}
-
 #[test]
 fn a_seed_repeats_the_same_simulation() {
     for seed in [1, 17] {

@@ -126,6 +126,21 @@ fn past_due_times_of_a_restored_job_are_not_run() {
     }
 }
 
+/// A part has its mark from the time of the request, and the job may be due before the commit.
+#[test]
+fn a_slow_restore_that_enables_a_job_catches_up_only_what_a_pause_has_deferred() {
+    // The commit is at second 107.
+    for (steps, mark) in [
+        ("part put a mark=103; node 2 b; node 3 c", 107),
+        ("pause; unpause; part put a mark=105", 107),
+        ("pause; unpause; part put a", 50),
+        ("part put a off; node 2 b; node 3 c", 50),
+    ] {
+        let world = outcomes::world(SCHEMA, &format!("put a off mark=50; {steps}; restore 1"));
+        assert_eq!(world.state.job_named("a").unwrap().decided_until, Second(mark), "{steps}");
+    }
+}
+
 #[test]
 fn a_new_job_gets_the_saved_counts_and_a_replaced_job_keeps_its_history() {
     let mut world = World::default();
