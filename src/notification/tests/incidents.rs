@@ -1,7 +1,7 @@
 //! Tests of messages that are worded after their incidents have changed.
 
 use bellwether_job::fields::params::{Param, Params};
-use bellwether_scheduler::store::{Interruption, InterruptionCause, StateChange};
+use bellwether_scheduler::store::{EndRules, Interruption, InterruptionCause, Retry, StateChange};
 
 use super::*;
 
@@ -193,6 +193,39 @@ fn two_failures_with_the_same_values_before_one_decision_are_sent_once() {
     let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("04:00"));
     let kinds = Vec::from_iter(changes.decided.iter().map(|it| it.kind));
     assert_eq!(kinds, [NotificationKind::Failure]);
+}
+
+/// The incident names only one of the two lost runs.
+#[test]
+fn a_loss_is_sent_if_the_record_that_calls_off_its_retry_loses_another_run() {
+    for started in [0, 1] {
+        let mut world = World::new();
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        let spec = Spec { notify: vec![rule], retries: 1, idempotent: true, ..named("a") };
+        let Record::JobPut(mut put) = put(spec) else { panic!("a job") };
+        let ends = EndRules::new(true, false);
+        put.facts = Facts { retries: 1, per_node: true, ends, ..put.facts };
+        let job = JobId(world.apply("00:00", Record::JobPut(put)).0);
+        let mut lost = ["03:00", "04:00"].map(|time| {
+            let run = world.run(job, time, Some((FinalState::Lost, b"")));
+            world.apply(NOW, Record::Retry(Retry { run, node: node(), not_before: at(NOW) }));
+            run
+        });
+        lost[started].attempt = 2;
+        world.apply(NOW, Record::Release(lost[started]));
+        let mut watch = Watch::new(&world.state, &[], false);
+        let mut decide = |world: &World| {
+            watch.applied(&world.state, &StateChange::Members);
+            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW))
+        };
+        let changes = decide(&world);
+        assert_eq!(changes.decided, [], "the retries may still do the work");
+        world.apply(NOW, Record::Notifications(Box::new(changes)));
+        world.apply(NOW, Record::Operation(Operation::Remove(node())));
+        let mut sent = Vec::from_iter(decide(&world).decided.iter().filter_map(|it| it.run));
+        sent.sort_unstable();
+        assert_eq!(sent, lost, "retry {started} has started");
+    }
 }
 
 #[test]

@@ -78,26 +78,6 @@ fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() 
     }
 }
 
-/// In the first world, one record loses a run and calls off the retry of an older loss. In the
-/// second, the catch-ups of a clock that was ahead end out of order. In the third, a rerun
-/// replaces a retry, and is then missed.
-#[test]
-fn somebody_hears_of_each_failure_in_rare_worlds() {
-    for mut world in [with_recipient(596), with_starts(472), with_recipient(878)] {
-        if let Err(panic) = live(&mut world) {
-            resume_unwind(panic);
-        }
-    }
-}
-
-/// A job gets a parent that has two open fires for one due time.
-#[test]
-fn a_job_with_a_new_parent_follows_each_open_fire_of_that_parent() {
-    if let Err(panic) = live(&mut with_starts(1_344)) {
-        resume_unwind(panic);
-    }
-}
-
 /// Runs the simulations. Returns the counts, if the fixed seeds were among them.
 fn simulate(fixed_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
     let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", fixed_count);

@@ -94,6 +94,25 @@ fn parents_must_exist_and_cycles_are_refused() {
     );
 }
 
+/// Both fires are older than the link, like those of a former parent.
+#[test]
+fn a_job_with_a_new_parent_follows_each_open_fire_of_that_parent() {
+    // The manual run is claimed at second 105.
+    let twins = "put a each; put b; claim 3 hand; claim 3 due=105";
+    for child in ["put b after=a", "put b after=a on=parent each"] {
+        let mut world = outcomes::world(SCHEMA, &format!("{twins}; {child}"));
+        for fire in [5, 6] {
+            world.line(&format!("end {fire}.1 succeeded"));
+            assert_eq!(world.line("origins"), "4: 105 on [1]", "{child}: fire {fire}");
+            let record = world.record(&["claim", "4", &format!("for={fire}")]);
+            let Record::Claim(claim) = record else { panic!("a claim") };
+            let inputs = Inputs::new(BTreeMap::new(), Some(Second(105).wall()));
+            world.apply(Record::Claim(Claim { inputs, ..claim }));
+        }
+        assert_eq!(world.line("outcomes 4"), "open open", "{child}");
+    }
+}
+
 #[test]
 fn inactive_children_get_no_fires_and_cancelled_fires_are_recorded() {
     for (flags, owed) in [

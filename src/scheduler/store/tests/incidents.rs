@@ -192,6 +192,16 @@ fn the_rules_for_nodes_and_values_wait_for_their_schema() {
     }
 }
 
+/// A clock that was ahead has claimed the three due times, which are still in the future.
+#[test]
+fn an_older_fire_of_a_wrong_clock_does_not_end_the_failure_of_the_newest() {
+    let steps = "500:?, 600:?, 700:F, end 4.1 failed, end 5.1 succeeded";
+    let schema = Feature::NodeIncidents.schema();
+    for (schema, wanted) in [(SCHEMA, "2 failed, alert 2"), (schema - 1, "2 failed recovered")] {
+        assert_eq!(shown(&after(schema, "", steps).state), wanted, "schema {schema}");
+    }
+}
+
 #[test]
 fn a_failure_counts_as_soon_as_its_retry_cannot_start() {
     for (options, steps, wanted) in [
