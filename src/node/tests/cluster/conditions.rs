@@ -311,13 +311,6 @@ fn runs_on_an_unable_node_do_not_hold_their_lock_in_turn() {
     world.heal();
 }
 
-#[test]
-fn a_moment_without_a_launcher_takes_nothing_from_the_deadline_of_a_lock_waiter() {
-    for seed in [3_578, 4_148] {
-        assert!(super::live(&mut super::with_recipient(seed)).is_ok(), "CLUSTER_SEED={seed}");
-    }
-}
-
 /// Starts a job of an hour on the node `at`.
 fn start_long_run(world: &mut World, at: usize) -> RunId {
     add(world, "hog", json!({ "tags": { "node": format!("n{}", at + 1) } }));

@@ -4,8 +4,7 @@ use bellwether_base::ident::ClusterId;
 use bellwether_job::callback::Endpoint;
 
 use super::*;
-use crate::store::Inputs;
-use crate::store::Servers;
+use crate::store::{Condition, Impairment, Inputs, Servers};
 
 impl Leader {
     /// Applies a record at this second, and returns the tasks of the leader.
@@ -210,6 +209,27 @@ fn a_waiter_whose_node_returns_in_time_has_its_whole_start_deadline() {
     for (second, says) in [(139, "order"), (140, "finish missed")] {
         dispatch.report(state, waiter, RunReport::NeverStarted, at(second));
         assert_eq!(polled(dispatch), says, "{second}");
+    }
+}
+
+/// Each agent lacks its launcher for a moment after its start.
+#[test]
+fn a_moment_without_a_launcher_takes_nothing_from_the_deadline_of_a_lock_waiter() {
+    for (unable_ms, deadline) in [(999, 140), (1_000, 139)] {
+        let mut leader = leader(&locked());
+        leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+        polled(&mut leader.dispatch);
+        let waiter = leader.claim(20, "");
+        let since = Wall(at(80).wall.0 - unable_ms);
+        let condition = Condition { cause: Impairment::NoLauncher, since };
+        leader.dispatch.nodes.get_mut(waiter.node).condition = Some(condition);
+        assert_eq!(leader.take(end(leader.run, FinalState::Succeeded, 80), 80), "settle order");
+        let Leader { state, dispatch, .. } = &mut leader;
+        let just_before = Now { mono: Mono(at(deadline).mono.0 - 1), ..at(deadline) };
+        for (now, says) in [(just_before, "order"), (at(deadline), "finish missed")] {
+            dispatch.report(state, waiter, RunReport::NeverStarted, now);
+            assert_eq!(polled(dispatch), says, "unable for {unable_ms} ms");
+        }
     }
 }
 
