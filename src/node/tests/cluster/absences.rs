@@ -175,10 +175,47 @@ fn a_rolling_reboot_wakes_nobody_and_loses_no_daily_run() {
     assert!(failed.is_empty(), "the seeds {failed:?} fail");
 }
 
+/// One incident has both misses, and lasts longer than the grace of the first absence.
 #[test]
-fn two_absences_in_a_row_and_a_parent_that_waits_for_its_node_wake_nobody() {
-    for seed in [95, 163] {
-        rolling_reboot(seed);
+fn two_absences_in_a_row_wake_nobody() {
+    for order in [[0, 1], [1, 0]] {
+        let mut world = with_one_worker();
+        let keys = json!({
+            "schedule": "0 1,5,12 0 * * *", "catchup": "skip", "run_on": "any",
+            "tags": { "node": "n2" },
+        });
+        add_job(&mut world, "a", keys);
+        for (second, at) in [20, 240].into_iter().zip(order) {
+            pass_until(&mut world, second);
+            world.fault(Fault::Stop(at, 200 * SECOND));
+        }
+        pass_until(&mut world, 700);
+        assert_eq!(lists_with(&mut world, "a"), ["silenced"], "{order:?}");
+        pass_until(&mut world, 900);
+        assert_eq!(nodes_of(&world, "a"), ["n2"], "{order:?}");
+        assert_eq!(decided(&world), [], "{IS_QUIET}: {order:?}");
+    }
+}
+
+/// The run that is due at second 40 still has its place at second 60: it has just started, or its
+/// node is still away.
+#[test]
+fn a_parent_that_waits_for_its_node_wakes_nobody() {
+    for away in [28, 38] {
+        let mut world = with_one_worker();
+        let env =
+            json!({ EDITION: "1", FAILS_PERCENT: "0", LASTS_MIN_MS: "3000", LASTS_MAX_MS: "3000" });
+        let keys = json!({
+            "schedule": "*/20 * * * * *", "run_on": "all", "concurrency": "forbid", "env": env,
+        });
+        add(&mut world, "a", keys);
+        add_job(&mut world, "b", json!({ "parent_job": "a", "run_on": "any" }));
+        pass_until(&mut world, 30);
+        world.fault(Fault::Stop(1, away * SECOND));
+        pass_until(&mut world, 120);
+        let child = world.watch.oracle.state.job_named("b").expect("it exists");
+        assert_eq!(child.counts().missed_count, 1, "{away}");
+        assert_eq!(decided(&world), [], "{IS_QUIET}: {away}");
     }
 }
 
