@@ -36,12 +36,6 @@ fn a_roll_takes_few_hosts_at_a_time_and_stops_at_a_failure() {
     search("ROLL", 20, live, &MINIMUMS);
 }
 
-/// A host is down when its turn comes, the next host fails, and the leader dies.
-#[test]
-fn a_host_that_returns_after_its_roll_has_stopped_does_not_start() {
-    live(55);
-}
-
 #[test]
 fn a_roll_over_200_hosts_stops_and_resumes() {
     live_on(200, 20, Rng::new(2));

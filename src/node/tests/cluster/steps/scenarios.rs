@@ -388,6 +388,21 @@ fn a_roll_stops_at_a_host_that_is_down_and_passes_over_one_that_is_drained() {
 }
 
 #[test]
+fn a_host_that_is_down_during_its_turn_starts_on_its_return_unless_the_roll_has_stopped() {
+    for (letters, wanted) in [("SS", "succeeded succeeded"), ("SF", "failed missed")] {
+        let mut history = History::new(2, Rng::new(7));
+        history.fleet.pass_seconds(20);
+        let keys = json!({"rolling": 2, "schedule": "25 0 0 * * *", "start_deadline": "10m"});
+        history.fleet.post("/v1/jobs", &first(letters, keys));
+        history.fleet.world.fault(Fault::Stop(3, 20 * SECOND));
+        history.fleet.pass_until(55_000);
+        assert_eq!(states(&mut history, "a"), wanted);
+        let has_started = history.fleet.processes().any(|it| it.node == "n4");
+        assert_eq!(has_started, letters == "SS", "{letters}");
+    }
+}
+
+#[test]
 fn a_roll_that_hangs_is_not_excused_by_the_restart_of_a_host_that_waits_for_its_turn() {
     let mut history = History::new(3, Rng::new(7));
     history.fleet.pass_seconds(20);
