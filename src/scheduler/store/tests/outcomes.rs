@@ -191,6 +191,24 @@ fn a_failure_stands_until_a_newer_due_time_succeeds_after_it_on_its_node() {
 }
 
 #[test]
+fn the_rerun_of_a_failed_child_leaves_a_missed_fire_of_the_same_second() {
+    let parents = "put b; put a; put b after=a; \
+                   claim 4 hand; end 6.1 succeeded; claim 4 hand; end 8.1 succeeded";
+    // With the older schema, a child names the end of its parent, and a rerun names nothing.
+    for (schema, [failed, missed], original) in
+        [(SCHEMA, [6, 8], "of=10"), (Feature::Outcomes.schema(), [7, 9], "")]
+    {
+        let script = format!(
+            "{parents}; claim 3 for={failed}; end 10.1 failed; \
+             skip 3 for={missed} after=109 until=110; \
+             claim 3 rerun due=110 {original}; end 13.1 succeeded"
+        );
+        let state = world(schema, &script).state;
+        assert_eq!(outcomes(&state), "Success, 110 missed, 110 succeeded", "schema {schema}");
+    }
+}
+
+#[test]
 fn a_success_on_one_node_is_none_of_the_job_while_its_due_time_is_open() {
     let state = world(SCHEMA, "put a each; claim 3 due=200 on=1,2; end 4.1 succeeded").state;
     assert_eq!(RecentRuns::of(state.job(JobId(3)).unwrap()).last_success, None);

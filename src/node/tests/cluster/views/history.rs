@@ -15,7 +15,7 @@ use super::trial::{Trial, items, ms_of, number, second_of, text};
 use crate::tests::disk::decode;
 use crate::tests::witness::{ProcessEnd, Witness};
 
-pub(super) const RUN_IS_PROCESS: &str = "each execution says what its process has done";
+const RUN_IS_PROCESS: &str = "each execution says what its process has done";
 const PROCESS_IS_RUN: &str = "each process has an execution";
 const VERSION_IS_TRUE: &str = "job_version names the definition that the process had";
 const RERUN_HAS_CAUSE: &str = "a rerun repeats a due time that there was";

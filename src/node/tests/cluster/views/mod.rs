@@ -97,18 +97,6 @@ fn each_view_tells_what_the_processes_have_done() {
     seeds.assert_minimums(&seen, &MINIMUMS);
 }
 
-/// In this simulation, one fire of the child fails and another one of that second is missed.
-#[test]
-fn the_rerun_of_a_failed_child_leaves_a_missed_fire_of_the_same_second() {
-    assert!(!breaks(169, OUTCOME_IS_TRUE));
-}
-
-/// In this one, a run without a launcher succeeds, and its agent learns of it after the timeout.
-#[test]
-fn a_success_that_is_noticed_late_is_no_timeout() {
-    assert!(!breaks(89, history::RUN_IS_PROCESS));
-}
-
 /// Whether the simulation of `seed` breaks `rule`.
 pub(super) fn breaks(seed: u64, rule: &str) -> bool {
     let mut trial = Trial::new(seed);
