@@ -585,6 +585,26 @@ fn a_list_is_answered_with_the_missing_descriptions() {
     );
 }
 
+/// If it has crashed before it described itself, nobody probes it. Nodes that sent it to each other
+/// would never forget it.
+#[test]
+fn a_list_leaves_out_a_live_member_without_a_description() {
+    for (state, wanted) in [
+        (MemberStatus::Alive, &[1, 2, 3][..]),
+        (MemberStatus::Suspect, &[1, 2, 3]),
+        (MemberStatus::Dead, &[1, 2, 3, 8]),
+    ] {
+        let mut gossip = among(3, Mono(0));
+        let updates = [update(8, 1, 0, MemberStatus::Alive), update(8, 1, 0, state)];
+        receive(&mut gossip, 2, GossipBody::Updates, &updates, Mono(0));
+        assert_eq!(state_of(&gossip, 8), Some(state));
+        let answer = gossip.list_requested(address(2), &list(2, 2..=3, false), Mono(0)).unwrap();
+        let entries = List::decode(&answer).unwrap().entries;
+        let listed = Vec::from_iter(entries.iter().map(|(update, _)| update.node.get()));
+        assert_eq!(listed, wanted, "{state:?}");
+    }
+}
+
 #[test]
 fn a_dead_member_in_a_list_is_only_suspected() {
     let dead = update(3, 1, 0, MemberStatus::Dead);
