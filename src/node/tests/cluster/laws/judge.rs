@@ -72,11 +72,8 @@ impl<'a> Judge<'a> {
             let reruns = reruns.filter(|it| it.at_ms < process.from_ms + SLACK_MS).count();
             // A catch-up stands in for a retry that could not start.
             let mut catch_ups = failures().filter(|it| !pass.is_retried(it)).count();
-            // A catch-up of the first job is a further attempt, which is cleaned up again.
-            if reruns == 0 && matches!(pass.word(&process.job, "parent_on"), "always" | "failure") {
-                let is_catch_up =
-                    |it: &&Process| it.trigger == "rerun" && it.from_ms < process.from_ms;
-                catch_ups += pass.of_job(pass.first).filter(is_catch_up).count();
+            if reruns == 0 {
+                catch_ups += repeated_clean_ups(pass, process);
             }
             earlier.iter().filter(|it| it.attempt == 1).count() <= reruns + catch_ups
         };
@@ -121,9 +118,17 @@ impl<'a> Judge<'a> {
                     || ends_above.iter().any(|it| !has_begun || it.is_idle())
             }
             _ => {
+                // A rollback has nothing to do on a host where its parent has succeeded.
+                let spares_rollback = |job: &str| {
+                    above.iter().any(|step| {
+                        pass.word(step, "parent_on") == "failure"
+                            && pass.parent_of(step) == Some(job)
+                    })
+                };
+                let is_last = |it: &Process| it.job == parent || spares_rollback(&it.job);
                 let is_done_on = |host: &&str| {
                     let mut there = ends_above.iter().filter(|it| it.node == *host);
-                    there.any(|it| it.job == parent && it.has_succeeded() || it.is_idle())
+                    there.any(|it| is_last(it) && it.has_succeeded() || it.is_idle())
                         || history.is_drained(host, pass.due_ms(), process.from_ms)
                 };
                 ends(parent).iter().any(|it| it.has_succeeded())
@@ -410,6 +415,20 @@ impl<'a> Judge<'a> {
     fn keeps_all(&self, job: &str) -> bool {
         self.history.definitions[job].iter().all(|(_, keys)| !keys.contains_key("keep"))
     }
+}
+
+/// A catch-up is a further attempt. So a clean-up or rollback below it runs again, and so do the
+/// steps below that. Returns how often this may have happened to the job of `process`.
+fn repeated_clean_ups(pass: &Pass<'_>, process: &Process) -> usize {
+    let mut upwards = [&*process.job].into_iter().chain(pass.above(&process.job));
+    let is_clean_up = |job: &&str| matches!(pass.word(job, "parent_on"), "always" | "failure");
+    let Some(clean_up) = upwards.find(is_clean_up) else { return 0 };
+    let is_catch_up = |it: &&Process| it.trigger == "rerun" && it.from_ms < process.from_ms;
+    let catch_ups = |job| pass.of_job(job).filter(is_catch_up).count();
+    // A clean-up on the same host waits for a missed step, so only a barrier has run before it.
+    let mut above = pass.above(clean_up);
+    above.retain(|job| *job == pass.first || !pass.follows(clean_up, job));
+    above.into_iter().map(catch_ups).max().unwrap_or(0)
 }
 
 /// Whether the operator has told the cluster not to wait for a process that it cannot reach.
