@@ -57,7 +57,7 @@ pub use index::Overview;
 pub use jobs::control::trigger::{EPHEMERAL_WARNING, RunWait, runs_of_group};
 pub use jobs::definition::{ROLLBACK_FIELD, RunOnce, StoredJobResponse};
 pub use jobs::edit::node_files::{FileChange, FilePlan, plan_files};
-pub use jobs::notify::recipients::DeliveryTools;
+pub use jobs::notify::recipients::{DeliveryTools, UnconfirmedMessage};
 pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::read::render::JobStyle;
 pub use jobs::read::render::undelivered;
@@ -134,6 +134,8 @@ pub struct LeaderView<'a> {
     pub problems: &'a ProblemTracker,
     /// Why the last attempt to reach each recipient has failed.
     pub delivery_failures: &'a BTreeMap<RecipientId, String>,
+    /// The webhooks that have not confirmed their last message.
+    pub unconfirmed: &'a BTreeMap<RecipientId, UnconfirmedMessage>,
 }
 
 /// The data that a handler may read.

@@ -24,6 +24,8 @@ use bellwether_scheduler::store::{
     RunState, SkipReason, State,
 };
 
+/// Begins the reason why a notification is not known to have arrived.
+pub const UNCONFIRMED: &str = "unconfirmed: ";
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
 const ENOENT: i32 = 2;

@@ -21,7 +21,9 @@ pub use decide::watch::{Watch, heartbeat_run, outage_run, test_run};
 pub use deliver::delivery::{Delivery, compose, heartbeat};
 pub use deliver::dropped::DropCause;
 pub use deliver::outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
-pub use deliver::outcome::{Caveat, caveat, deferred, is_rejection, is_set_aside, outcome};
+pub use deliver::outcome::{
+    deferred, is_rejection, is_set_aside, is_unconfirmed, outcome, unreached,
+};
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
 pub use wording::context::MessageContext;
 pub use wording::escaping::{BodyType, TemplateFlaw, TemplateValue};

@@ -111,7 +111,8 @@ impl OutageSender {
             LauncherEvent::Run(run, process) => {
                 let Some((_, to)) = self.running.get(run) else { return false };
                 if let Some(result) = notification::outcome(process, to, &self.settings) {
-                    self.ended(*run, result, now);
+                    let is_unconfirmed = notification::is_unconfirmed(process, to);
+                    self.ended(*run, result, is_unconfirmed, now);
                     link.send(LauncherCommand::Ack(*run), now);
                 }
                 return true;
@@ -121,13 +122,16 @@ impl OutageSender {
         false
     }
 
-    fn ended(&mut self, run: RunId, result: Result<(), String>, now: Now) {
+    fn ended(&mut self, run: RunId, result: Result<(), String>, is_unconfirmed: bool, now: Now) {
         let Some((outage, recipient)) = self.running.remove(&run) else { return };
         let to = recipient.label();
+        if result.is_ok() || is_unconfirmed {
+            self.outages.delivered(&outage, recipient.id(), now.wall);
+        }
         match result {
-            Ok(()) => {
-                info!(to; "a message about an outage of this node was delivered");
-                self.outages.delivered(&outage, recipient.id(), now.wall);
+            Ok(()) => info!(to; "a message about an outage of this node was delivered"),
+            Err(reason) if is_unconfirmed => {
+                warn!(to, reason; "a message about an outage of this node is unconfirmed");
             }
             Err(reason) => warn!(to, reason; "a message about an outage of this node has failed"),
         }

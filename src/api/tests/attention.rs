@@ -179,7 +179,7 @@ fn a_test_names_only_the_recipients_that_the_caller_may_know() {
     ];
     let results = results.map(|(to, is_of_job)| {
         let result = Some(Err(format!("{} fails", to.label())));
-        NotificationTestResult { to, is_of_job, result, remark: String::new() }
+        NotificationTestResult { to, is_of_job, result }
     });
     let limited = Scope::default().with_jobs("a").unwrap();
     let of_agent = "a recipient of the agent";

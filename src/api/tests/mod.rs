@@ -215,12 +215,14 @@ impl World {
 
     fn view(&self) -> ApiView<'_> {
         static NO_FAILURES: BTreeMap<RecipientId, String> = BTreeMap::new();
+        static ALL_CONFIRMED: BTreeMap<RecipientId, UnconfirmedMessage> = BTreeMap::new();
         let leads = LeaderView {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
             invalid_files: &self.invalid_files,
             problems: &self.problems,
             delivery_failures: &NO_FAILURES,
+            unconfirmed: &ALL_CONFIRMED,
         };
         ApiView {
             scope: Scope::default(),

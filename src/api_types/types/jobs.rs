@@ -204,7 +204,7 @@ json_struct! {
         pub to: JsonStr<'a>,
         /// Whether the test was delivered; null if none was sent.
         pub delivered: Option<bool>,
-        /// Why it was not delivered, or where a webhook has redirected it.
+        /// Why it was not delivered, or why that is unconfirmed.
         pub reason: JsonStr<'a>,
     }
 

@@ -662,7 +662,7 @@ so that a new account of that name cannot read them. This cannot be undone.",
             "Sends a test to each recipient of the job's notifications:
   bellwether job notify-test backup
 
-The exit code is 1 if there is no recipient, or if a test was not delivered.",
+The exit code is 1 if there is no recipient, or if a test was not delivered or is unconfirmed.",
         )
         .remote(jobs::notify_test::notify_test),
     reads("import crontab", "print a crontab as a job file")

@@ -77,9 +77,6 @@ impl HopProgress {
         let mut reader = BufReader::with_capacity(BUFFER_BYTES, Closable(stream));
         let mut heads = Vec::new();
         let head = ResponseHead::read(&mut reader, &mut heads);
-        if hop.prints_heads() {
-            output.print(&heads).map_err(Stop::Unread)?;
-        }
         if hop.request.has("head") {
             output.print_body(&heads).map_err(Stop::Unread)?;
         }
@@ -167,8 +164,6 @@ impl HopProgress {
             ("%{remote_port}", self.address.map_or(0, |it| it.port()).to_string()),
             ("%{size_download}", self.body_bytes.to_string()),
             ("%{time_total}", format!("{:.6}", hop.context.started.elapsed().as_secs_f64())),
-            // Last, because a server can put anything into it.
-            ("%{url_effective}", hop.url().to_owned()),
         ] {
             line = line.replace(variable, &value);
         }

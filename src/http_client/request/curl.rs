@@ -106,9 +106,6 @@ fn receive(
         if hop.request.has("head") {
             output.print_body(heads.text.as_bytes())?;
         }
-        if hop.prints_heads() {
-            output.print(heads.text.as_bytes())?;
-        }
     }
     let is_redirect = head.as_ref().is_some_and(|head| hop.followed_location(head).is_some());
     let reader = thread::Builder::new()

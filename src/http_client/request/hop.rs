@@ -81,11 +81,6 @@ impl Hop<'_> {
     pub(super) fn elapsed_ms(&self) -> u128 {
         self.context.started.elapsed().as_millis()
     }
-
-    /// Whether the heads of the responses belong to the output.
-    pub(super) fn prints_heads(&self) -> bool {
-        self.request.get("dump-header").is_some()
-    }
 }
 
 #[derive(Default)]

@@ -10,12 +10,11 @@ use super::url::Destination;
 const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
 
 /// The options that the built-in client follows. A newer leader may send others.
-const OPTIONS: [&str; 22] = [
+const OPTIONS: [&str; 18] = [
     "cacert",
     "cert",
     "compressed",
     "data-raw",
-    "dump-header",
     "globoff",
     "head",
     "header",
@@ -24,13 +23,10 @@ const OPTIONS: [&str; 22] = [
     "max-redirs",
     "max-time",
     "no-buffer",
-    "post301",
-    "post302",
     "proto",
     "request",
     "show-error",
     "silent",
-    "suppress-connect-headers",
     "url",
     "write-out",
 ];

@@ -148,7 +148,7 @@ fn send_hops(
             None => send_hop(&hop, output)?,
         };
         let Some((status, location)) = &end.redirect else {
-            if output.redirect.is_none() && !hop.prints_heads() {
+            if output.redirect.is_none() {
                 output.location = end.head.as_ref().and_then(|head| location_in(head, &hop));
             }
             let is_unsent = end.is_unsent && request.connect_limit().is_some();
@@ -157,8 +157,7 @@ fn send_hops(
         if is_like_curl {
             last_status = *status;
         }
-        // The heads name the redirects of a webhook.
-        let may_be_emptied = has_method_or_body(&request) && !hop.prints_heads();
+        let may_be_emptied = has_method_or_body(&request);
         // If a later hop failed on a used connection, the retry would repeat the first one.
         context.pool = None;
         if request.follow(*status, location) {

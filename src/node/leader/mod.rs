@@ -195,6 +195,7 @@ impl Leader {
                 invalid_files: &self.files.invalid,
                 problems: &self.problems,
                 delivery_failures: &self.notifier.failures,
+                unconfirmed: &self.notifier.unconfirmed,
             },
             metrics: &mut self.metrics,
             notifications: self.notifier.outbox.counts,
@@ -432,6 +433,7 @@ impl Leader {
             invalid_files: &self.files.invalid,
             problems: &self.problems,
             delivery_failures: &self.notifier.failures,
+            unconfirmed: &self.notifier.unconfirmed,
         }
     }
 

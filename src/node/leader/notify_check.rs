@@ -8,10 +8,10 @@ use bellwether_base::ident::{NotificationId, RequestId, RunId};
 use bellwether_base::time::Mono;
 use bellwether_job::NotificationKind;
 use bellwether_notification as notification;
-use bellwether_notification::{Caveat, Recipient};
+use bellwether_notification::Recipient;
 use bellwether_scheduler::store::{Notification, Subject};
 
-use super::notifications::{caveat, notification_context, start_delivery};
+use super::notifications::{notification_context, start_delivery, unreached};
 use super::{Leader, LeaderContext};
 use crate::unavailable::overloaded_by;
 use crate::view::View;
@@ -66,7 +66,6 @@ impl Leader {
                 to: recipient.clone(),
                 is_of_job: spec.as_ref().is_some_and(|spec| recipient.is_of_job(spec)),
                 result: None,
-                remark: String::new(),
             };
             if test.sends && !cx.runner.worker().has_launcher() {
                 result.result = Some(Err("the launcher of the leader does not respond".into()));
@@ -102,14 +101,10 @@ impl Leader {
                     notification::outcome(process, recipient, &cx.local.settings.notifications)
                 };
                 message.result = cx.runner.deliveries().processes().get(run).and_then(outcome);
-                if message.result == Some(Ok(())) {
-                    match caveat(cx.view(), *run, recipient) {
-                        Some(Caveat::Partial(why)) => {
-                            message.result = Some(Err(format!("{why}; the others have got it")));
-                        }
-                        Some(Caveat::Redirected(remark)) => message.remark = remark,
-                        None => {}
-                    }
+                if message.result == Some(Ok(()))
+                    && let Some(why) = unreached(cx.view(), *run, recipient)
+                {
+                    message.result = Some(Err(format!("{why}; the others have got it")));
                 }
                 if message.result.is_none() && running.until <= cx.now.mono {
                     message.result = Some(Err("timed out".into()));

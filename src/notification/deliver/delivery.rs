@@ -16,7 +16,7 @@ use bellwether_base::time::Wall;
 use bellwether_cron::Zones;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
-use bellwether_job::fields::http::{CURL, CurlOption, config, without_body};
+use bellwether_job::fields::http::{CURL, CurlOption, REDIRECTIONS_MAX, config, without_body};
 use bellwether_job::fields::recipient::Recipient;
 use bellwether_job::fields::response::STATUS;
 use bellwether_job::fields::url::Url;
@@ -25,7 +25,7 @@ use bellwether_job::shell_words::command_words;
 use bellwether_scheduler::schedule::Scheduler;
 use bellwether_scheduler::store::{Execution, Notification, State, Subject};
 
-use super::{redirect, smtp};
+use super::smtp;
 use crate::decide::outages::Outage;
 use crate::settings::{Heartbeat, NotificationSettings, WebhookFormat};
 use crate::wording::context::MessageContext;
@@ -40,6 +40,8 @@ use crate::wording::template::{Template, content_type};
 
 /// The program for mails, which every mail server has. It reads the recipients from the mail.
 const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];
+/// The option with which the client follows only the redirects that it follows for an HTTP job.
+const SAME_URL_ONLY: &str = "#same-url-only";
 /// How long a request may take, in seconds.
 const SECONDS_MAX: &str = "20";
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
@@ -294,7 +296,7 @@ pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
         Heartbeat::Url(url) => {
             let mut options = request(url);
             options.push(("location", None));
-            options.push(("max-redirs", Some(redirect::REDIRECTS_MAX.into())));
+            options.push(("max-redirs", Some(REDIRECTIONS_MAX.to_string())));
             Some(send(&REQUEST, settings, options))
         }
     }
@@ -356,7 +358,7 @@ fn post(
     // Without this, curl may wait for a permission to send a long body.
     headers.push("Expect:".into());
     let mut options = request(url);
-    options.extend(redirect::options());
+    options.push((SAME_URL_ONLY, None));
     options.extend(headers.into_iter().map(|header| ("header", Some(header))));
     options.push(("data-raw", Some(body)));
     options

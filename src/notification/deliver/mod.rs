@@ -5,5 +5,4 @@ pub(crate) mod delivery;
 pub(crate) mod dropped;
 pub(crate) mod outbox;
 pub(crate) mod outcome;
-mod redirect;
 mod smtp;

@@ -75,7 +75,7 @@ pub struct Outbox {
 pub struct NotificationCounts {
     /// Those that a recipient has accepted.
     pub delivered: u64,
-    /// Those that were given up.
+    /// Those that were given up, or are unconfirmed.
     pub failed: u64,
     /// Those that were not sent, see [`DropCause`].
     pub dropped: u64,
@@ -108,6 +108,9 @@ pub struct OpenMessage {
     queue: RecipientId,
     /// The addresses for which it must wait again, because the mail server has deferred them.
     pub deferred: Option<String>,
+    /// Whether the webhook has left open if it has the message. That ends as delivered, so that it
+    /// is not repeated and the end of its alert follows, but is counted as failed.
+    pub is_unconfirmed: bool,
     /// The notifications in it, oldest first.
     pub notifications: Vec<NotificationId>,
     /// How many dropped notifications it counts.
@@ -464,6 +467,7 @@ impl Outbox {
             recipient,
             queue: id,
             deferred: None,
+            is_unconfirmed: false,
             notifications,
             dropped,
             attempt: resumed.map_or(1, |delivery| delivery.attempt),
@@ -656,7 +660,7 @@ impl Outbox {
         };
         mailbox.is_failing = message.is_failing;
         let unshown = message.unshown() as u64;
-        if settled.delivered {
+        if settled.delivered && !message.is_unconfirmed {
             self.counts.delivered += count - unshown;
         } else {
             self.counts.failed += count - unshown;

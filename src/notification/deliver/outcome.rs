@@ -12,7 +12,6 @@ use bellwether_job::fields::value::MASK;
 use bellwether_job::response_mask;
 use bellwether_job::shell_words::command_words;
 
-use super::redirect::CurlExchange;
 use super::smtp::SmtpLog;
 use crate::settings::NotificationSettings;
 
@@ -26,15 +25,6 @@ const NOT_DELIVERED: &str = "not delivered: ";
 const SET_ASIDE: &str = "set aside: ";
 /// Most rejected recipients that one line names.
 const REJECTED_MAX: usize = 10;
-
-/// What people must know about a message that counts as delivered, in one line.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Caveat {
-    /// Some addresses did not get the message.
-    Partial(String),
-    /// The webhook has sent the request elsewhere, perhaps to a page that ignores it.
-    Redirected(String),
-}
 
 /// Whether `process` has delivered its message to `recipient`, or else why not, in one line.
 /// `None` while it runs.
@@ -92,7 +82,22 @@ pub fn is_rejection(process: &ListedRun) -> bool {
         return false;
     };
     let status = CallResult::read(&exit.tail).status.unwrap_or(0);
-    status >= 400 && !matches!(status, 408 | 429 | 502..=504)
+    status >= 300 && !matches!(status, 408 | 429 | 502..=504)
+}
+
+/// Whether the webhook `recipient` may have handled the message, although the [`outcome`] is an
+/// error. Such a message must not be sent again.
+pub fn is_unconfirmed(process: &ListedRun, recipient: &Recipient) -> bool {
+    let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
+        return false;
+    };
+    matches!(recipient, Recipient::Webhook(_)) && may_be_handled(exit)
+}
+
+/// Many servers accept a `POST` with 302 or 303, and so does a proxy that only wants a sign-in.
+fn may_be_handled(exit: &Exit) -> bool {
+    exit.status == ExitStatus::Code(0)
+        && matches!(CallResult::read(&exit.tail).status, Some(302 | 303))
 }
 
 /// Whether the failed command of `recipient` asks that later messages do not wait for this one.
@@ -104,21 +109,17 @@ pub fn is_set_aside(process: &ListedRun, recipient: &Recipient) -> bool {
     output.lines().next_back().is_some_and(|line| line.starts_with(SET_ASIDE))
 }
 
-/// The caveat about a `process` whose [`outcome`] is a success, if there is one.
-pub fn caveat(
+/// The addresses that a `process` whose [`outcome`] is a success has not reached, in one line.
+pub fn unreached(
     process: &ListedRun,
     recipient: &Recipient,
     settings: &NotificationSettings,
-) -> Option<Caveat> {
+) -> Option<String> {
     let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
         return None;
     };
     let rejected = match recipient {
-        Recipient::Webhook(url) => {
-            let output = String::from_utf8_lossy(&exit.tail);
-            return redirection(&CurlExchange::read(&output), url, settings)
-                .map(Caveat::Redirected);
-        }
+        Recipient::Webhook(_) => return None,
         Recipient::Mail(_) if settings.mail_server.is_some() => SmtpLog::new(&exit.tail).rejected(),
         Recipient::Mail(_) | Recipient::Command(_) => {
             let output = String::from_utf8_lossy(&exit.tail);
@@ -128,7 +129,7 @@ pub fn caveat(
                 .collect()
         }
     };
-    (!rejected.is_empty()).then(|| Caveat::Partial(listed(&rejected)))
+    if rejected.is_empty() { None } else { Some(listed(&rejected)) }
 }
 
 /// The addresses that the mail server has deferred while `process` has delivered its mail to
@@ -170,39 +171,35 @@ fn listed(clauses: &[String]) -> String {
 }
 
 fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result<(), String> {
-    let output = String::from_utf8_lossy(&exit.tail);
-    let exchange = CurlExchange::read(&output);
-    let body = masked(exchange.body, url, settings);
-    let result = match exchange.status {
-        _ if exchange.is_at_login(url) => {
-            Err("it has ended at a page, probably for signing in".into())
-        }
-        _ if exchange.was_handled() => Ok(()),
-        // These lack a location, unless curl has failed.
-        status @ (301 | 307 | 308) if exit.status == ExitStatus::Code(0) => {
-            Err(format!("HTTP status {status}"))
-        }
-        ..400 => of_process(exit, body.as_bytes()),
-        status => Err(with_body(format!("HTTP status {status}"), &body, exit)),
-    };
-    result.map_err(|why| match redirection(&exchange, url, settings) {
-        Some(redirection) => format!("{why}; {redirection}"),
-        None => why,
-    })
+    let result = CallResult::read(&exit.tail);
+    let body = masked(&String::from_utf8_lossy(result.without_status), url, settings);
+    let status = result.status.unwrap_or(0);
+    if status >= 400 {
+        return Err(with_body(format!("HTTP status {status}"), &body, exit));
+    }
+    of_process(exit, body.as_bytes())?;
+    if status < 300 {
+        return Ok(());
+    }
+    let doubt = if may_be_handled(exit) { reason::UNCONFIRMED } else { "" };
+    let mut why = format!("{doubt}HTTP status {status}");
+    if let Some(target) = result.location.and_then(|it| shown_target(it, url, settings)) {
+        why += &format!("; its redirect to {target} was not followed");
+    }
+    Err(why)
 }
 
-/// Where the request to `url` has ended, as a clause; `None` if it was not redirected.
-fn redirection(
-    exchange: &CurlExchange<'_>,
-    url: &str,
-    settings: &NotificationSettings,
-) -> Option<String> {
-    let target = exchange.target?;
-    let path = format!("/{}", target.splitn(4, '/').nth(3).unwrap_or_default());
-    let server = Recipient::Webhook(target.to_owned()).label();
+/// The server and the path in the `location` to which `url` redirects, without secrets.
+fn shown_target(location: &str, url: &str, settings: &NotificationSettings) -> Option<String> {
+    let target = location.split(['?', '#']).next()?;
+    let path = target.splitn(4, '/').nth(3);
+    // The client cuts a long URL, and no mask knows the start of a secret.
+    let path =
+        if target.ends_with('…') { path.map(|_| "…")? } else { path.unwrap_or_default() };
+    let path = format!("/{path}");
+    let server = Url::parse(target).ok()?.origin();
     let parts = server.split_inclusive("://").chain([&*path]);
-    let target = quote(&parts.map(|part| masked(part, url, settings)).collect::<String>());
-    Some(format!("the request was redirected to {target}"))
+    Some(quote(&parts.map(|part| masked(part, url, settings)).collect::<String>()))
 }
 
 fn of_process(exit: &Exit, output: &[u8]) -> Result<(), String> {
@@ -332,26 +329,26 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_is_named_and_may_say_that_the_message_was_handled() {
+    fn a_redirect_is_no_delivery_and_is_named_without_secrets() {
         let to = Recipient::Webhook(URL.into());
-        let named = "the request was redirected to ";
-        for (statuses, target, shown, error) in [
-            (&[302, 200][..], "https://b:c@d/?key", "https://d/", ""),
-            (&[100, 301, 204], "https://d/hook/x", "https://d********", ""),
-            (&[302, 405], "https://d/a", "https://d/a", ""),
-            (&[303, 404], "https://d/a", "https://d/a", ""),
-            (&[302, 404], "https://d/a", "https://d/a", "HTTP status 404: HTTP/1.1 303 no"),
-            (&[302, 301, 405], "https://d/a", "https://d/a", "HTTP status 405: HTTP/1.1 303 no"),
-            (&[301, 308], "https://d/a", "https://d/a", "HTTP status 308"),
+        for (status, location, start, target) in [
+            (302, "https://b:c@d/?key", "unconfirmed: ", "https://d/"),
+            (303, "https://d/thanks?ke…", "unconfirmed: ", "https://d/thanks"),
+            (302, "", "unconfirmed: ", ""),
+            (301, "https://d/hook/x", "", "https://d********"),
+            (307, "https://d/new/1234567…", "", "https://d/…"),
+            (308, "https://passwor…", "", ""),
+            (304, "", "", ""),
         ] {
-            let heads = statuses.iter().map(|status| format!("HTTP/2 {status} \r\nA: b\r\n\r\n"));
-            let end = format!("\nHTTP status {} 1 {target}\n", statuses[statuses.len() - 1]);
-            let body = if error.ends_with("no") { "HTTP/1.1 303 no\n\n" } else { "" };
-            let process = ListedRun::Ended(exit(0, &(heads.collect::<String>() + body + &end)));
-            let wanted = format!("{error}; {named}{shown}");
-            check(&process, &to, if error.is_empty() { "" } else { &wanted });
-            let found = caveat(&process, &to, &NotificationSettings::default());
-            assert_eq!(found, Some(Caveat::Redirected(format!("{named}{shown}"))));
+            let output = format!("moved\nLocation: {location}\nHTTP status {status}\n");
+            let process = ListedRun::Ended(exit(0, &output));
+            let mut wanted = format!("{start}HTTP status {status}");
+            if !target.is_empty() {
+                wanted += &format!("; its redirect to {target} was not followed");
+            }
+            check(&process, &to, &wanted);
+            assert_eq!(is_unconfirmed(&process, &to), !start.is_empty(), "{wanted}");
+            assert!(!is_unconfirmed(&process, &Recipient::Command("a".into())));
         }
     }
 
@@ -365,8 +362,8 @@ mod tests {
         ] {
             let process = ListedRun::Ended(exit(0, output));
             let to = Recipient::Command("a".into());
-            let found = caveat(&process, &to, &NotificationSettings::default());
-            assert_eq!(found, wanted.map(Caveat::Partial));
+            let found = unreached(&process, &to, &NotificationSettings::default());
+            assert_eq!(found, wanted);
         }
     }
 

@@ -748,7 +748,7 @@ fn a_webhook_gets_a_request_with_a_key() {
     for wanted in [
         r#"url = "http://127.0.0.1:9/\"hook""#,
         r#"write-out = "\nHTTP status %{http_code}\n""#,
-        "post302",
+        "#same-url-only",
         r#"max-time = "20""#,
         r#"header = "Idempotency-Key: 17-0000000000000005""#,
         r#"header = "Content-Type: application/json""#,

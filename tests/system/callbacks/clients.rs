@@ -10,7 +10,7 @@ use bellwether_needs::{Need, has};
 use flate2::Compression;
 use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
-use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook};
+use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job};
 use super::receiver::Response::{self, Close, Endless, Hold};
 use super::receiver::{OK, Receiver, redirect};
 use crate::common::{isolated, program};
@@ -200,20 +200,20 @@ fn a_redirect_keeps_the_method_by_its_status_and_the_credentials_for_their_serve
     }
     let other = Receiver::always(OK);
     let headers = ("headers", r#"["Cookie: c", "Content-Type: a/b"]"#);
-    // The methods after a POST, a PUT and a webhook.
+    // The methods after a POST and a PUT.
     for (status, location, methods, is_same_server) in [
-        (301, "../c", ["GET", "GET", "POST"], true),
-        (302, "/c", ["GET", "GET", "POST"], true),
-        (303, "/c", ["GET", "GET", "GET"], true),
-        (307, "/a/../c", ["POST", "PUT", "POST"], true),
-        (308, &format!("//{}/c", other.address), ["POST", "PUT", "POST"], false),
-        (302, &format!("{}c", other.url()), ["GET", "GET", "POST"], false),
+        (301, "../c", ["GET", "GET"], true),
+        (302, "/c", ["GET", "GET"], true),
+        (303, "/c", ["GET", "GET"], true),
+        (307, "/a/../c", ["POST", "PUT"], true),
+        (308, &format!("//{}/c", other.address), ["POST", "PUT"], false),
+        (302, &format!("{}c", other.url()), ["GET", "GET"], false),
     ] {
         let moved = redirect(status, location);
         let first = Receiver::start(move |earlier, _| Close([&moved, OK][earlier.min(1)].into()));
         let url = format!("http://ann:x@{}/a/b", first.address);
         let with = |method| job(&url, &[("method", method), ("body", "{}"), headers]);
-        for (input, method) in [with("POST"), with("PUT"), webhook(&url)].iter().zip(methods) {
+        for (input, method) in [with("POST"), with("PUT")].iter().zip(methods) {
             let found = exchange(input, &[&first, &other]);
             let [_, second] = &found.requests[..] else { panic!("{found:?}") };
             assert!(second.starts_with(&format!("{method} /c ")), "{status}: {second}");
@@ -225,7 +225,7 @@ fn a_redirect_keeps_the_method_by_its_status_and_the_credentials_for_their_serve
     }
     let circle = Receiver::always(&redirect(307, "/"));
     let url = circle.url();
-    for input in [job(&url, &[]), job(&url, &[("method", "PUT")]), webhook(&url)] {
+    for input in [job(&url, &[]), job(&url, &[("method", "PUT")])] {
         let found = exchange(&input, &[&circle]);
         assert_eq!((found.code, found.requests.len()), (47, 11));
     }

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 use crate::common::commands::{screen, wait_for_text};
 use crate::common::{Agent, DEADLINE, isolated, program, wait_until};
-use receiver::{OK, Receiver, Response, redirect};
+use receiver::{OK, Receiver, Response};
 
 pub(crate) fn callback(url: &str, at: Timestamp) -> Value {
     json!({
@@ -103,7 +103,7 @@ fn the_setting_chooses_the_client_of_jobs_webhooks_and_the_heartbeat() {
     }
 }
 
-/// The servers for the three kinds of requests. The webhook has moved.
+/// The servers for the three kinds of requests.
 pub(crate) struct Receivers {
     working: Receiver,
     flags: [String; 2],
@@ -112,8 +112,7 @@ pub(crate) struct Receivers {
 impl Receivers {
     pub(crate) fn start() -> Self {
         let working = Receiver::always(OK);
-        let moved = Receiver::always(&redirect(301, &format!("{}hook", working.url())));
-        let webhook = format!("--notify-webhook={}", moved.url());
+        let webhook = format!("--notify-webhook={}hook", working.url());
         Self { flags: [webhook, format!("--heartbeat={}beat", working.url())], working }
     }
 
@@ -135,7 +134,6 @@ impl Receivers {
         self.working.wait_for("the response has the status 200, not 204");
         let tested = agent.post("/v1/jobs/a/notify-test", "").expect(200).json();
         assert_eq!(tested[0]["delivered"], true, "{tested}");
-        assert!(tested[0]["reason"].to_string().contains("redirected"), "{tested}");
     }
 }
 

@@ -51,13 +51,6 @@ pub(crate) fn job(url: &str, keys: &[(&str, &str)]) -> String {
     http::options(&spec).expect("the job is valid")
 }
 
-/// The input for a webhook.
-pub(crate) fn webhook(url: &str) -> String {
-    job(url, &[("method", "POST"), ("body", "{}")])
-        + "post301\npost302\ndump-header = \"-\"\n\
-           write-out = \"\\nHTTP status %{http_code} %{num_redirects} %{url_effective}\\n\"\n"
-}
-
 /// `input` with a time limit that a test can wait for.
 pub(crate) fn impatient(input: &str) -> String {
     input.replace("max-time = \"30\"", "max-time = \"3\"")

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{manual, plain, run, write};
 use crate::callbacks::receiver::{OK, Receiver, Response, redirect};
-use crate::common::commands::command;
+use crate::common::commands::{command, wait_for_text};
 use crate::common::{DEADLINE, wait_until};
 
 #[test]
@@ -29,28 +29,66 @@ fn a_rule_for_the_output_adds_to_the_settings_and_gets_none_that_is_discarded() 
 }
 
 #[test]
-fn a_page_for_signing_in_is_no_delivery() {
-    let page = "HTTP/1.1 200 OK\r\nContent-Length: 13\r\n\r\n<html></html>";
-    let refusal = "HTTP/1.1 405 No\r\nContent-Length: 0\r\n\r\n";
-    let agent = plain().start();
-    for (status, location, response, is_delivered) in [
-        (302, "/login?next=/", OK, false),
-        (302, "/users/sign_in", refusal, false),
-        (303, "/oauth2/start", page, false),
-        (302, "/welcome", page, false),
-        (302, "/echo", refusal, true),
-        (303, "/thanks", page, true),
-        (302, "/moved", OK, true),
-    ] {
-        let first = redirect(status, location);
-        let hook = Receiver::start(move |earlier, _| {
-            Response::Close(if earlier == 0 { &first } else { response }.into())
-        });
-        let job = manual(&agent, json!({"command": "true", "notify": {"webhook": hook.url()}}));
-        agent.post("/v1/jobs", job).expect(201);
-        let (code, said) = command(&agent, "job notify-test a");
-        assert_eq!(code == Some(0), is_delivered, "{status} {location}: {said}");
+fn a_webhook_follows_only_the_redirects_that_a_job_follows() {
+    if !has(&[Need::Program("curl")]) {
+        return;
     }
+    let other = Receiver::always(OK);
+    let elsewhere = other.url() + "in";
+    for client in ["built-in", "curl"] {
+        let agent = plain().flag("--http-client", client).start();
+        for (status, location, wanted) in [
+            (301, "/hook/", "delivered"),
+            (302, "/hook/", "delivered"),
+            (308, "/hook/", "delivered"),
+            (303, "/hook/", "unconfirmed: HTTP status 303"),
+            (302, "/session/new", "unconfirmed: HTTP status 302"),
+            (302, &elsewhere, "unconfirmed: HTTP status 302"),
+            (303, &elsewhere, "unconfirmed: HTTP status 303"),
+            (301, "/moved", "not delivered: HTTP status 301"),
+            (307, &elsewhere, "not delivered: HTTP status 307"),
+            (300, "/choices", "not delivered: HTTP status 300"),
+        ] {
+            let first = redirect(status, location);
+            let hook = Receiver::start(move |earlier, _| {
+                Response::Close(if earlier == 0 { &first } else { OK }.into())
+            });
+            let notify = json!({"webhook": hook.url() + "hook"});
+            let job = manual(&agent, json!({"command": "true", "notify": notify}));
+            agent.post("/v1/jobs", job).expect(201);
+            let (code, said) = command(&agent, "job notify-test a");
+            let row = format!("{client} {status} {location}: {said}");
+            let is_followed = wanted == "delivered";
+            let requests = hook.take();
+            assert_eq!(other.take(), [""; 0], "{row}");
+            assert_eq!(requests.len(), 1 + usize::from(is_followed), "{row}");
+            assert!(requests.iter().all(|it| it.starts_with("POST ") && it.ends_with('}')));
+            assert_eq!(code, Some(i32::from(!is_followed)), "{row}");
+            assert!(said.contains(&format!("{}: {wanted}", hook.address)), "{row}");
+            assert_eq!(said.contains("was not followed"), !is_followed, "{row}");
+        }
+    }
+}
+
+#[test]
+fn an_unconfirmed_alert_is_shown_and_not_repeated_and_its_recovery_follows() {
+    let hook = Receiver::start(|earlier, _| {
+        Response::Close(if earlier == 0 { redirect(302, "/session/new") } else { OK.into() }.into())
+    });
+    let mut agent = plain().flag("--notify-webhook", &hook.url()).start();
+    agent.post("/v1/jobs", manual(&agent, json!({"command": "false"}))).expect(201);
+    run(&agent, "a");
+    agent.wait_for_log("a notification is unconfirmed");
+    wait_for_text(&agent, "status", "/session/new");
+    wait_for_text(&agent, "api /metrics", "bellwether_notices_total{result=\"failed\"} 1\n");
+    agent.patch("/v1/jobs/a", json!({"command": "true"})).expect(201);
+    run(&agent, "a");
+    hook.wait_for("\"event\":\"recovery\"");
+    wait_for_text(&agent, "status", "No job needs attention");
+    wait_until(DEADLINE, "the webhook has confirmed a message", || {
+        (!agent.get("/v1/summary").text().contains("unconfirmed")).then_some(())
+    });
+    assert_eq!(hook.take().len(), 2);
 }
 
 #[test]

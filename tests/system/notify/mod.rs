@@ -689,19 +689,19 @@ fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
     assert!(job["warnings"].to_string().contains("nothing reaches"), "{job}");
 }
 
-/// The first attempt gets no answer, the second one an error, and the third one is sent elsewhere.
+/// The first attempt gets no answer, the second one an error, and the third one a final slash.
 #[test]
 fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
     let (hook, requests) = serve_with(&[
         "",
         "500 Internal Server Error\r\nContent-Length: 0",
-        "302 Found\r\nLocation: /moved\r\nContent-Length: 0",
+        "302 Found\r\nLocation: /hook/\r\nContent-Length: 0",
     ]);
     let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
     let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
     agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
     let mut seen = Vec::new();
-    for path in ["/hook", "/hook", "/hook", "/moved"] {
+    for path in ["/hook", "/hook", "/hook", "/hook/"] {
         let (head, body) = requests.recv_timeout(DEADLINE).expect("a request");
         assert!(head.starts_with(&format!("POST {path} ")), "{head}");
         let key = head.lines().find(|line| line.starts_with("Idempotency-Key: "));
@@ -712,28 +712,6 @@ fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
         let metrics = agent.get("/metrics").text().to_owned();
         metrics.contains("bellwether_notices_total{result=\"delivered\"} 1\n").then_some(())
     });
-}
-
-#[test]
-fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page() {
-    let (hook, requests) = serve_with(&[
-        "303 See Other\r\nLocation: /page?key\r\nContent-Length: 0",
-        OK,
-        "302 Found\r\nLocation: /page\r\nContent-Length: 0",
-        "405 Method Not Allowed\r\n\r\nonly GET",
-    ]);
-    let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
-    let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
-    agent.post("/v1/jobs", &job).expect(201);
-    let reason = format!("the request was redirected to http://{hook}/page");
-    for second in ["GET /page?key ", "POST /page "] {
-        let tested = agent.post("/v1/jobs/backup/notify-test", "").expect(200).json();
-        assert_eq!((&tested[0]["delivered"], &tested[0]["reason"]), (&json!(true), &json!(reason)));
-        for wanted in ["POST /hook ", second] {
-            let (head, _) = requests.recv_timeout(DEADLINE).expect("a request");
-            assert!(head.starts_with(wanted), "{wanted}: {head}");
-        }
-    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::net::TcpListener;
 use serde_json::Value;
 
 use super::{serve, serve_mail};
+use crate::callbacks::receiver::{Receiver, redirect};
 use crate::common::{Agent, DEADLINE, wait_until};
 
 #[test]
@@ -57,4 +58,22 @@ fn an_agent_that_cannot_start_says_so_once_and_again_when_it_has_started() {
             stored.iter().all(|byte| *byte == 0).then_some(())
         });
     }
+}
+
+#[test]
+fn an_unconfirmed_last_message_is_not_repeated() {
+    let hook = Receiver::always(&redirect(303, "/thanks"));
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let good = format!("notify-webhook = {}\n", hook.url());
+    fs::write(&file, &good).expect("room");
+    let mut agent = Agent::builder().flag("--config", &file.path().to_string_lossy()).start();
+    agent.stop();
+    agent.kill9_launcher();
+    fs::write(&file, format!("notify-remnd = 1h\n{good}")).expect("room");
+    for _ in 0..2 {
+        agent.relaunch();
+        assert_eq!(agent.wait().code(), Some(2), "{}", agent.log());
+    }
+    assert_eq!(hook.take().len(), 1);
+    assert!(agent.whole_log().contains("is unconfirmed"), "{}", agent.whole_log());
 }

@@ -5,9 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use bellwether_needs::{Need, has, unshare_mounts};
 
 use super::{Site, free_address};
-use crate::callbacks::process::{
-    Caller, HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook,
-};
+use crate::callbacks::process::{Caller, HttpClient, SENDERS, WITH_FALLBACK, impatient, job};
 use crate::callbacks::receiver::{OK, Receiver, redirect};
 use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, isolated, program, wait_until};
 
@@ -134,7 +132,8 @@ fn both_clients_find_the_roots_and_their_own_certificate() {
 fn curl_gets_only_the_hop_whose_handshake_has_failed() {
     let Some(site) = site() else { return };
     let last = Receiver::always(OK);
-    let second = Receiver::always(&redirect(302, &last.url()));
+    let second = Receiver::always(&redirect(307, &last.url()));
+    let post = |url: &str| job(url, &[("method", "POST"), ("body", "{}"), ("debug", "true")]);
     let p521 = format!("{LOCAL} -newkey ec -pkeyopt ec_paramgen_curve:P-521");
     for (options, more, code_without_curl) in [
         ("-subj /CN=127.0.0.1", "", 60),
@@ -143,15 +142,12 @@ fn curl_gets_only_the_hop_whose_handshake_has_failed() {
     ] {
         let own = Certificate::new(site.path(), "own", options);
         let front = Front::start(&site, &own, more, &second);
-        let first = Receiver::always(&redirect(301, &front.url));
+        let first = Receiver::always(&redirect(308, &front.url));
         let env = [("CURL_CA_BUNDLE", &*own.file)];
         for sender in WITH_FALLBACK {
-            let (code, output) = sender.send(&webhook(&first.url()), &env);
-            assert_eq!((code, output.matches("HTTP/1.1 ").count()), (0, 3), "{output}");
-            assert!(
-                output.ends_with(&format!("ok\nHTTP status 200 2 {}\n", last.url())),
-                "{output}"
-            );
+            let (code, output) = sender.send(&post(&first.url()), &env);
+            assert!(code == 0 && output.starts_with("ok\nHTTP status 200 "), "{output}");
+            assert!(output.ends_with(" 2 redirections\n"), "{output}");
             for (receiver, agent) in
                 [(&first, "bellwether/"), (&second, "curl/"), (&last, "bellwether/")]
             {
@@ -160,7 +156,7 @@ fn curl_gets_only_the_hop_whose_handshake_has_failed() {
                 assert!(only.contains(agent) && only.ends_with("{}"), "{options} {more}: {only}");
             }
         }
-        let found = HttpClient::BuiltIn.send(&webhook(&front.url), &env).0;
+        let found = HttpClient::BuiltIn.send(&post(&front.url), &env).0;
         assert_eq!((found, second.take().len()), (code_without_curl, 0), "{options} {more}");
     }
 }

@@ -36,8 +36,6 @@ pub struct NotificationTestResult {
     pub is_of_job: bool,
     /// Whether the message was delivered, or why not. `None` if nothing was sent.
     pub result: Option<Result<(), String>>,
-    /// What casts doubt on a delivery; usually empty.
-    pub remark: String,
 }
 
 impl NotificationTestResult {
@@ -46,10 +44,9 @@ impl NotificationTestResult {
         let (label, is_known) = known.label(&self.to, self.is_of_job);
         // A reason quotes the recipient, or what that has printed.
         let reason = match failure {
-            _ if is_known => failure.unwrap_or(&self.remark).as_str(),
+            Some(why) if is_known => why.as_str(),
             Some(_) => "the reason is hidden like the recipient",
-            None if self.remark.is_empty() => "",
-            None => "the request was redirected",
+            None => "",
         };
         NotifyResult {
             to: label.into(),

@@ -1,8 +1,11 @@
 //! The recipients of a job, rules that can never deliver a notification, and notifications that
 //! were not delivered.
 
+use std::time::Duration;
+
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
+use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, own_rules,
     program_label, recipients, rules,
@@ -19,6 +22,8 @@ use crate::types::{JobRecipient, JsonStr};
 /// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
 /// minute, to share a message with others.
 const SHOWN_AFTER_MS: i64 = 90_000;
+/// How long an unconfirmed message is shown.
+const UNCONFIRMED_SHOWN: Duration = Duration::from_hours(24);
 const NAME_RECIPIENT: &str = "set notify-mail, notify-webhook or notify-command";
 
 /// Which recipients a caller may know.
@@ -165,8 +170,23 @@ pub(crate) fn without_recipient<'a>(
     Some(format!("nobody is notified about {}{others}; {remedy}", first.name))
 }
 
+/// The last message to a webhook, which has not confirmed that it has got it.
+#[derive(Debug)]
+pub struct UnconfirmedMessage {
+    /// The job of its oldest notification, or the id that stands for a node or a standing problem.
+    pub job: JobId,
+    /// When it was sent.
+    pub sent: Wall,
+}
+
+/// The recipients whose last message was given up or is unconfirmed, including expired ones.
+pub(in crate::jobs) fn unserved<'a>(view: &ApiView<'a>) -> impl Iterator<Item = RecipientId> + 'a {
+    let unconfirmed = view.leads.into_iter().flat_map(|leads| leads.unconfirmed.keys());
+    view.state.notifications().given_up().keys().chain(unconfirmed).copied()
+}
+
 /// The oldest notification that `to` should have got by now, about `job` or about anything. One
-/// that was given up counts until `to` gets another, or for a day.
+/// that was given up or is unconfirmed counts until `to` gets another, or for a day.
 pub(in crate::jobs) fn undelivered_to(
     view: &ApiView<'_>,
     to: RecipientId,
@@ -199,6 +219,13 @@ pub(in crate::jobs) fn undelivered_to(
     let given_up = state.notifications().given_up().get(&to);
     let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));
     if let Some(found) = given_up.and_then(|one| shown(one.job, one.since, false)) {
+        return Some(found);
+    }
+    if let Some(message) = view.leads.and_then(|leads| leads.unconfirmed.get(&to))
+        && now < message.sent + UNCONFIRMED_SHOWN
+        && is_wanted(message.job)
+        && let Some(found) = shown(message.job, message.sent, false)
+    {
         return Some(found);
     }
     let (_, oldest) = state.notifications().waiting(to).find(|(_, one)| is_wanted(one.job))?;

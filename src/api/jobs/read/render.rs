@@ -20,7 +20,7 @@ use bellwether_scheduler::store::{Job, Silence};
 
 use super::{stage, state};
 use crate::ApiView;
-use crate::jobs::notify::recipients::undelivered_to;
+use crate::jobs::notify::recipients::{undelivered_to, unserved};
 use crate::runs::history::outcomes;
 use crate::types::{GroupKeys, JobGroup, JobStateKeys, JsonStr, Stage, StageKeys};
 
@@ -233,12 +233,12 @@ pub(super) fn undelivered_about(
     style: JobStyle,
 ) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
-    if notifications.recipients().next().is_none() && notifications.given_up().is_empty() {
+    if notifications.recipients().next().is_none() && unserved(view).next().is_none() {
         return Vec::new();
     }
     let rules = rules(&job.spec, view.notification_rules);
     let named = rules.iter().flat_map(recipients).map(|to| to.id());
-    let others = notifications.deferred().chain(notifications.given_up().keys().copied());
+    let others = notifications.deferred().chain(unserved(view));
     let all: BTreeSet<RecipientId> = named.chain(others).collect();
     all.into_iter().filter_map(|to| undelivered_to(view, to, Some(job.id), style.secrets)).collect()
 }
@@ -252,8 +252,7 @@ pub fn undelivered(
 ) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
     let waiting = notifications.recipients().take(RECIPIENTS_MAX);
-    let all: BTreeSet<RecipientId> =
-        waiting.chain(notifications.given_up().keys().copied()).collect();
+    let all: BTreeSet<RecipientId> = waiting.chain(unserved(view)).collect();
     all.into_iter()
         .filter_map(|to| undelivered_to(view, to, None, style.secrets))
         .take(max)

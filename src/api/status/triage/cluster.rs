@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_api_types::listed;
+use bellwether_api_types::reason::UNCONFIRMED;
 use bellwether_base::time::Wall;
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
@@ -120,7 +121,8 @@ pub(super) fn standing_problem(
 pub(super) fn undelivered(position: usize, notification: &UndeliveredNotification) -> TriageRow {
     let UndeliveredNotification { job_name, to, since, reason } = notification.clone();
     let subject = if job_name.is_empty() { "a node" } else { job_name.raw() };
-    let mut cause = format!("not notified about {subject}");
+    let doubt = if reason.raw().starts_with(UNCONFIRMED) { "perhaps " } else { "" };
+    let mut cause = format!("{doubt}not notified about {subject}");
     if !reason.is_empty() {
         cause += &format!(": {}", reason.raw());
     }

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use bellwether_api_types::reason::UNCONFIRMED;
 use bellwether_api_types::types::NotifyResult;
 
 use crate::client::failure::Failure;
@@ -26,13 +27,14 @@ pub(crate) fn notify_test(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         }
         for NotifyResult { to, delivered, reason } in results {
             let outcome = if delivered == Some(true) || cx.line.is_dry_run() {
-                match reason.to_string() {
-                    remark if remark.is_empty() => "delivered".to_owned(),
-                    remark => format!("sent, but {remark}; check that it has arrived"),
-                }
+                "delivered".to_owned()
             } else {
                 code = REFUSED;
-                format!("not delivered: {reason}")
+                if reason.raw().starts_with(UNCONFIRMED) {
+                    format!("{reason}; check whether the test has arrived")
+                } else {
+                    format!("not delivered: {reason}")
+                }
             };
             cx.report(&format!("{to}: {outcome}"), &format!("send a test to {to}"))?;
         }

@@ -6,7 +6,7 @@ mod long_outputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_api::{LeaderView, Quorum, can_rerun, group_status};
+use bellwether_api::{LeaderView, Quorum, UnconfirmedMessage, can_rerun, group_status};
 use bellwether_base::exec::order::LauncherCommand;
 use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
@@ -14,8 +14,8 @@ use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_job::NotificationRule;
 use bellwether_notification as notification;
 use bellwether_notification::{
-    Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
-    Recipient, Watch,
+    Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox, Recipient,
+    Watch,
 };
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
 use bellwether_scheduler::store::{
@@ -39,6 +39,8 @@ const _: () = assert!(MESSAGE_MAX < SETTLED_MAX);
 const REPEATED_MAX: usize = 1_000;
 /// The same for mails with deferred addresses. A list of addresses has up to 2 kB.
 const DEFERRED_MAX: usize = 16;
+/// Most webhooks whose unconfirmed message is shown. The log has all.
+const UNCONFIRMED_MAX: usize = 1_000;
 /// Most jobs and nodes that a line in the log names.
 const NAMED_MAX: usize = 20;
 /// How often another service is notified that the cluster works.
@@ -63,6 +65,8 @@ pub(super) struct Notifier {
     pub(super) outbox: Outbox,
     /// Why the last attempt has failed, for the recipients that still lack a notification.
     pub(super) failures: BTreeMap<RecipientId, String>,
+    /// The webhooks that have not confirmed their last message.
+    pub(super) unconfirmed: BTreeMap<RecipientId, UnconfirmedMessage>,
     /// The record about notifications that is not applied yet, and the ended messages in it.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
@@ -84,6 +88,7 @@ impl Notifier {
             watch: new_watch(view),
             outbox: Outbox::default(),
             failures: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
             pending: None,
             long_outputs: BTreeMap::new(),
             nodes_at: view.now.mono,
@@ -352,24 +357,35 @@ impl Leader {
             let is_set_aside =
                 process.is_some_and(|it| notification::is_set_aside(it, &message.recipient));
             let is_first = message.attempt == 1;
-            let goes_on = message.attempted(result.is_ok(), now);
+            message.is_unconfirmed =
+                process.is_some_and(|it| notification::is_unconfirmed(it, &message.recipient));
+            let goes_on = message.attempted(result.is_ok() || message.is_unconfirmed, now);
             if let Some(process) = process {
                 message.obey_retry_after(process, now);
             }
             let Err(reason) = result else {
                 self.notifier.failures.remove(&to);
-                message.deferred = take_caveat(cx, run, &message.recipient);
+                self.notifier.unconfirmed.remove(&to);
+                message.deferred = take_unreached(cx, run, &message.recipient);
                 continue;
             };
-            cx.runner.deliveries_mut().forget(run, cx.effects);
+            if message.is_unconfirmed {
+                note_unconfirmed(cx, &mut self.notifier.unconfirmed, to, message);
+            } else {
+                cx.runner.deliveries_mut().forget(run, cx.effects);
+            }
             let known = cx.view().state().notifications();
             if self.notifier.failures.insert(to, reason.clone()).is_none() {
                 self.notifier.failures.retain(|id, _| {
-                    known.waiting(*id).next().is_some() || known.given_up().contains_key(id)
+                    known.waiting(*id).next().is_some()
+                        || known.given_up().contains_key(id)
+                        || self.notifier.unconfirmed.contains_key(id)
                 });
             }
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
-            if is_rejected && message.reject() {
+            if message.is_unconfirmed {
+                cx.effects.log(Level::Warn, "a notification is unconfirmed", fields);
+            } else if is_rejected && message.reject() {
                 cx.effects.log(Level::Warn, "a webhook rejected a notification", fields);
             } else if is_set_aside {
                 // As after an hour, its open alerts and its ends wait again, behind the others.
@@ -569,17 +585,33 @@ fn log_dropped(cx: &mut LeaderContext<'_>, cause: DropCause, count: u64) {
     cx.effects.log(Level::Warn, "notifications were dropped", fields);
 }
 
-/// The caveat about the process `run`, which has delivered its message.
-pub(super) fn caveat(view: View<'_>, run: RunId, recipient: &Recipient) -> Option<Caveat> {
-    notification::caveat(
+/// Keeps the `message` to the webhook `to` for `status`. The state takes it for delivered.
+fn note_unconfirmed(
+    cx: &LeaderContext<'_>,
+    unconfirmed: &mut BTreeMap<RecipientId, UnconfirmedMessage>,
+    to: RecipientId,
+    message: &OpenMessage,
+) {
+    let Some(&(_, oldest)) = message.shown(cx.replica.state()).first() else { return };
+    unconfirmed.insert(to, UnconfirmedMessage { job: oldest.job, sent: cx.now.wall });
+    if unconfirmed.len() > UNCONFIRMED_MAX
+        && let Some((&first, _)) = unconfirmed.iter().min_by_key(|(_, message)| message.sent)
+    {
+        unconfirmed.remove(&first);
+    }
+}
+
+/// The addresses that the process `run` has not reached, although it has delivered its message.
+pub(super) fn unreached(view: View<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
+    notification::unreached(
         view.runner.deliveries().processes().get(&run)?,
         recipient,
         &view.local.settings.notifications,
     )
 }
 
-/// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
-fn take_caveat(cx: &mut LeaderContext<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
+/// Logs the [`unreached`] addresses. Returns those that are to be tried again.
+fn take_unreached(cx: &mut LeaderContext<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
     // The other mails that are being sent may be deferred, too.
     let may_defer =
         cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
@@ -587,14 +619,12 @@ fn take_caveat(cx: &mut LeaderContext<'_>, run: RunId, recipient: &Recipient) ->
     if may_defer && let Some(process) = cx.runner.deliveries().processes().get(&run) {
         deferred = notification::deferred(process, recipient, &cx.local.settings.notifications);
     }
-    let (level, text, reason) = match (caveat(cx.view(), run, recipient)?, &deferred) {
-        (Caveat::Partial(reason), Some((_, true))) => {
-            (Level::Warn, "some addresses were deferred; they are retried for an hour", reason)
+    let reason = unreached(cx.view(), run, recipient)?;
+    let (level, text) = match &deferred {
+        Some((_, true)) => {
+            (Level::Warn, "some addresses were deferred; they are retried for an hour")
         }
-        (Caveat::Partial(reason), _) => {
-            (Level::Error, "a notification has not reached all its addresses", reason)
-        }
-        (Caveat::Redirected(reason), _) => (Level::Info, "a webhook has redirected", reason),
+        Some(_) | None => (Level::Error, "a notification has not reached all its addresses"),
     };
     cx.effects.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
     deferred.map(|(addresses, _)| addresses)

@@ -171,9 +171,14 @@ fn only_the_last_attempt_is_reported_also_if_its_retry_is_cancelled() {
 fn a_request_that_is_rejected_does_not_hold_up_later_runs() {
     let unknown: fn(&Sent) -> u16 = |sent| if json_of(sent)["job_name"] == "a" { 404 } else { 200 };
     let away: fn(&Sent) -> u16 = |sent| if sent.second == 0 { 503 } else { 200 };
-    for (status, wanted) in
-        [(unknown, "success a, success b"), (away, "success a, success a, success b")]
-    {
+    let moved: fn(&Sent) -> u16 = |_| 301;
+    let unconfirmed: fn(&Sent) -> u16 = |_| 303;
+    for (status, wanted) in [
+        (unknown, "success a, success b"),
+        (moved, "success a, success b"),
+        (unconfirmed, "success a, success b"),
+        (away, "success a, success a, success b"),
+    ] {
         let mut office = Office::new(&[plain("a"), plain("b")]);
         office.use_webhooks(&[Success]);
         office.status = status;
@@ -182,6 +187,31 @@ fn a_request_that_is_rejected_does_not_hold_up_later_runs() {
         office.wait(5);
         office.sent.retain(|sent| sent.text.contains(POST));
         assert_eq!(office.told().join(", "), wanted);
+    }
+}
+
+#[test]
+fn unconfirmed_alerts_are_sent_once_and_only_so_many_are_shown_for_a_day() {
+    let names = Vec::from_iter((0..=UNCONFIRMED_MAX).map(|number| format!("j{number}")));
+    let jobs = Vec::from_iter(names.iter().map(|name| {
+        let webhook = format!("http://hook/{name}");
+        Spec { notify: vec![NotificationRule { webhook, ..Default::default() }], ..job(name) }
+    }));
+    let mut office = Office::new(&jobs);
+    office.status = |_| 302;
+    for name in &names {
+        office.run(name, Failed);
+    }
+    office.wait(200);
+    assert_eq!(office.sent.len(), names.len());
+    for (later, wanted) in [(0, UNCONFIRMED_MAX), (24 * 3_600, 0)] {
+        let leads = office.node.leader.as_ref().map(|leader| leader.view());
+        let mut view = office.node.requests.api_view(office.node.view(), leads);
+        view.now = at(office.second + later);
+        let style = bellwether_api::JobStyle { secrets: true };
+        let shown = bellwether_api::undelivered(&view, usize::MAX, style);
+        assert_eq!(shown.len(), wanted);
+        assert!(shown.iter().all(|one| one.reason.raw() == "unconfirmed: HTTP status 302"));
     }
 }
 
