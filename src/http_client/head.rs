@@ -160,6 +160,7 @@ impl From<HeadError> for io::Error {
     fn from(error: HeadError) -> Self {
         match error {
             HeadError::Io(error) => error,
+            HeadError::Empty => Self::new(ErrorKind::UnexpectedEof, error.to_string()),
             other => Self::new(ErrorKind::InvalidData, other.to_string()),
         }
     }

@@ -215,8 +215,9 @@ pub trait Client {
     /// an IP address.
     ///
     /// # Errors
-    /// A message that says what to do.
-    fn connect(&self, host: &str, socket: Box<dyn Stream>) -> Result<Box<dyn Stream>, String>;
+    /// Its message says what to do. Its kind is that of the socket's error, or else `InvalidData`
+    /// or `InvalidInput`.
+    fn connect(&self, host: &str, socket: Box<dyn Stream>) -> io::Result<Box<dyn Stream>>;
 
     /// A message with file and line for each part of the user's files that is of no use.
     fn warnings(&self) -> &[String];

@@ -60,13 +60,28 @@ pub(super) struct Connector<'a> {
 enum ConnectError {
     /// Nothing listens there.
     Absent(io::Error),
-    /// Another reason, as a message.
-    Unusable(String),
+    /// Another reason, after which no other address is tried.
+    Unusable(NoLink),
+}
+
+/// Why there is no connection to any agent.
+pub(super) struct NoLink {
+    /// It says what to do.
+    pub(super) message: String,
+    /// See [`is_outage`].
+    pub(super) is_outage: bool,
+}
+
+/// Whether `error` shows that an agent is away or hangs. Otherwise this command has the wrong
+/// address, protocol or rights, and has learnt nothing about the agent.
+pub(super) fn is_outage(error: &io::Error) -> bool {
+    use ErrorKind::{InvalidData, InvalidInput, PermissionDenied};
+    !matches!(error.kind(), InvalidData | InvalidInput | PermissionDenied)
 }
 
 impl From<String> for ConnectError {
     fn from(message: String) -> Self {
-        Self::Unusable(message)
+        Self::Unusable(NoLink { message, is_outage: false })
     }
 }
 
@@ -77,14 +92,11 @@ impl<'a> Connector<'a> {
 
     /// Connects to `known`, or else to the address in `--addr` or `BELLWETHER_ADDR`, or else to the
     /// agent of this host. It gives up after `timeout`, as do later reads without a byte.
-    ///
-    /// # Errors
-    /// A message that says what to do.
     pub(super) fn connect(
         &mut self,
         known: Option<&AgentEndpoint>,
         timeout: Option<Duration>,
-    ) -> Result<Link, String> {
+    ) -> Result<Link, NoLink> {
         let named = known.cloned().or_else(|| self.given("addr").map(AgentEndpoint::at));
         let hint = match named {
             Some(_) => "",
@@ -98,18 +110,21 @@ impl<'a> Connector<'a> {
             None => self.endpoints_of_host(),
         };
         let mut tried = Vec::new();
+        let mut are_all_away = true;
         for endpoint in endpoints {
             let opened = self.open(&endpoint, timeout);
             log_attempt(&endpoint, opened.as_ref().err());
             match opened {
                 Ok((stream, url)) => return Ok(Link { stream, endpoint, url }),
-                Err(ConnectError::Unusable(message)) => return Err(message),
+                Err(ConnectError::Unusable(why)) => return Err(why),
                 Err(ConnectError::Absent(error)) => {
+                    are_all_away &= is_outage(&error);
                     tried.push(format!("{endpoint} ({})", reason(&error)));
                 }
             }
         }
-        Err(format!("no agent responds; tried {}{hint}", tried.join(", ")))
+        let message = format!("no agent responds; tried {}{hint}", tried.join(", "));
+        Err(NoLink { message, is_outage: are_all_away })
     }
 
     /// Where the agent of this host may listen. The settings are read only if they are needed.
@@ -169,7 +184,10 @@ impl<'a> Connector<'a> {
         }
         limit(&socket, Some(timeout.unwrap_or(Duration::MAX).min(HANDSHAKE_TIMEOUT)))?;
         let copy = Box::new(socket.try_clone().map_err(ConnectError::Absent)?);
-        let stream = self.tls(endpoint)?.connect(&url.host, copy).map_err(|why| about(&why))?;
+        let stream = self.tls(endpoint)?.connect(&url.host, copy).map_err(|error| {
+            let message = about(&error.to_string());
+            ConnectError::Unusable(NoLink { message, is_outage: is_outage(&error) })
+        })?;
         limit(&socket, timeout)?;
         Ok(stream)
     }

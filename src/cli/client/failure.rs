@@ -17,6 +17,8 @@ pub(crate) struct Failure {
     pub(crate) code: u8,
     /// One message a line, without full stops; empty if there is nothing to say.
     pub(crate) message: String,
+    /// Whether the agent is away, hangs or cannot serve requests, whatever the command line is.
+    pub(crate) is_outage: bool,
     /// The error, if it comes from the agent.
     error: Option<Box<ApiError>>,
     /// The name that no job has, if it is that of a group with one job. The command is then run
@@ -36,7 +38,7 @@ type Locate<'a> = &'a dyn Fn(&ApiError) -> Option<String>;
 
 impl Failure {
     pub(crate) fn new(code: u8, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), error: None, alias: None }
+        Self { code, message: message.into(), is_outage: false, error: None, alias: None }
     }
 
     pub(crate) fn refused(message: impl Into<String>) -> Self {
@@ -75,6 +77,10 @@ impl Failure {
         Self { message: format!("{}: {}", escape_control(name), self.message), ..self }
     }
 
+    pub(super) fn with_outage(self, is_outage: bool) -> Self {
+        Self { is_outage, ..self }
+    }
+
     /// Says that `word` stands for `job`.
     pub(super) fn meaning(self, word: &str, job: &str) -> Self {
         Self { alias: Some(Box::new(Alias { word: word.into(), job: job.into() })), ..self }
@@ -93,7 +99,7 @@ impl Failure {
 
 impl From<NoResponse> for Failure {
     fn from(why: NoResponse) -> Self {
-        Self::new(why.exit_code(), why.to_string())
+        Self::new(why.exit_code(), why.to_string()).with_outage(why.is_outage)
     }
 }
 

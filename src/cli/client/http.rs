@@ -14,7 +14,7 @@ use bellwether_http_client::body::Body;
 use bellwether_http_client::head::{HeadError, ResponseHead};
 
 use super::address::{AgentUrl, without_query, without_secrets};
-use super::connect::{AgentEndpoint, Connector, Link};
+use super::connect::{AgentEndpoint, Connector, Link, NoLink, is_outage};
 use crate::command::CommandLine;
 use crate::messages::CLIENT;
 use bellwether_agent::secrets;
@@ -84,6 +84,8 @@ pub(crate) struct NoResponse {
     message: String,
     /// Whether the request may have changed something: it was sent, and nobody has responded.
     may_have_changed: bool,
+    /// See [`is_outage`].
+    pub(super) is_outage: bool,
 }
 
 impl Client {
@@ -97,9 +99,12 @@ impl Client {
     }
 
     /// The client for a connection, with the token of the user if there is one.
-    pub(super) fn new(link: Result<Link, String>, world: &World) -> Result<Self, NoResponse> {
-        let refuse = |message| NoResponse { message, may_have_changed: false };
-        let link = link.map_err(refuse)?;
+    pub(super) fn new(link: Result<Link, NoLink>, world: &World) -> Result<Self, NoResponse> {
+        let link = link.map_err(|why| NoResponse {
+            is_outage: why.is_outage,
+            ..NoResponse::new(why.message, false)
+        })?;
+        let refuse = |message| NoResponse::new(message, false);
         let token = if link.url.is_some() { token_of_user(world).map_err(refuse)? } else { None };
         Ok(Self { link, token, fields: String::new() })
     }
@@ -155,7 +160,9 @@ impl Client {
         match url.and_then(|url| response.misdirection(&url, target)) {
             Some(why) => {
                 let message = format!("{endpoint}: {why}");
-                Err(NoResponse::new(message, response.status == 502 && is_change(method)))
+                let is_outage = response.shows_outage();
+                let may_have_changed = response.status == 502 && is_change(method);
+                Err(NoResponse { is_outage, ..NoResponse::new(message, may_have_changed) })
             }
             None => Ok(response),
         }
@@ -231,6 +238,11 @@ impl ClientResponse {
             504 => UNKNOWN,
             _ => REFUSED,
         }
+    }
+
+    /// Whether the agent or a proxy says that nobody serves the request at the moment.
+    pub(super) fn shows_outage(&self) -> bool {
+        matches!(self.status, 502..=504)
     }
 
     /// What is wrong with the address, if the response shows that the API has not served the
@@ -426,13 +438,13 @@ impl NoResponse {
             ErrorKind::WouldBlock => "timed out waiting for the agent".into(),
             _ => format!("the agent does not respond: {error}"),
         };
-        Self::new(message, may_have_changed)
+        Self { is_outage: is_outage(error), ..Self::new(message, may_have_changed) }
     }
 
     fn new(message: String, may_have_changed: bool) -> Self {
         let unknown = "; it is unknown whether the change was made";
         let message = if may_have_changed { message + unknown } else { message };
-        Self { message, may_have_changed }
+        Self { message, may_have_changed, is_outage: false }
     }
 }
 

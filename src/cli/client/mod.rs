@@ -245,7 +245,8 @@ impl<'a> ApiClient<'a> {
         if code == 0 {
             return Ok(response);
         }
-        Err(match read_json(response).ok().and_then(ApiError::from_body) {
+        let is_outage = response.shows_outage();
+        let failure = match read_json(response).ok().and_then(ApiError::from_body) {
             Some(error) => Failure::from_agent(code, error, self.line),
             // The agent explains each of its refusals.
             None if matches!(status, 401 | 403) => {
@@ -253,7 +254,10 @@ impl<'a> ApiClient<'a> {
                 Failure::new(code, format!("a proxy responds with status {status}: {remedy}"))
             }
             None => Failure::new(code, format!("the agent responds with status {status}")),
-        })
+        };
+        // A worker refuses such a request when all is well.
+        let is_outage = is_outage && !failure.is(ErrorCode::NotAServer);
+        Err(failure.with_outage(is_outage))
     }
 
     /// The job with exactly this name.
@@ -412,6 +416,7 @@ pub(super) fn with_definition(json: Value) -> Result<(Job, Value), Failure> {
 
 pub(super) fn incomplete(error: serde_json::Error) -> Failure {
     Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}"))
+        .with_outage(error.is_io())
 }
 
 #[cfg(test)]

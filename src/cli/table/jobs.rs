@@ -71,7 +71,8 @@ stored the jobs of its job files, or has an incomplete audit log. It does not de
 callers without a role get it too.
 
 With --check, the exit code also covers the jobs and the other nodes: 0 is OK, 1 WARNING,
-2 CRITICAL, and 3 UNKNOWN, if nothing could be checked. See docs/monitoring.md.",
+2 CRITICAL, also if no agent responds, and 3 UNKNOWN, if the command line or your rights allow no
+check. See docs/monitoring.md.",
         )
         .remote(status::status),
     reads("jobs", "list the jobs with their next run and state")

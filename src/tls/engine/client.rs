@@ -75,13 +75,16 @@ struct RustlsClient {
 }
 
 impl Client for RustlsClient {
-    fn connect(&self, host: &str, mut socket: Box<dyn Stream>) -> Result<Box<dyn Stream>, String> {
+    fn connect(&self, host: &str, mut socket: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
+        let invalid = |why: String| io::Error::new(ErrorKind::InvalidInput, why);
         let name = ServerName::try_from(host.to_owned());
-        let name = name.map_err(|_| format!("{} is not the name of a host", quoted(host)))?;
+        let name =
+            name.map_err(|_| invalid(format!("{} is not the name of a host", quoted(host))))?;
         let tls = ClientConnection::new(Arc::clone(&self.config), name);
-        let mut tls = tls.map_err(|error| error.to_string())?;
+        let mut tls = tls.map_err(|error| invalid(error.to_string()))?;
         while tls.is_handshaking() {
-            tls.complete_io(&mut socket).map_err(|error| self.advice(&error, host))?;
+            tls.complete_io(&mut socket)
+                .map_err(|error| io::Error::new(error.kind(), self.advice(&error, host)))?;
         }
         Ok(Box::new(RustlsStream { tls, socket }))
     }

@@ -1,7 +1,6 @@
 //! `status --check`, as a monitor calls it.
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
@@ -11,7 +10,8 @@ use bellwether::api::{Role, token_line};
 use serde_json::json;
 
 use super::{check, command};
-use crate::common::server::read_request;
+use crate::callbacks::receiver::Receiver;
+use crate::callbacks::receiver::Response::{self, Close, Hold};
 use crate::common::{Agent, DEADLINE, Net, free_address, leader_of, wait_until};
 
 const STATES: [&str; 4] = ["OK", "WARNING", "CRITICAL", "UNKNOWN"];
@@ -34,6 +34,11 @@ fn expect(mut plugin: Command, state: &str, part: &str) {
         assert!(found != "OK" || state != "UNKNOWN", "{output:?}");
         (found == state && line.contains(part)).then_some(())
     });
+}
+
+/// The address of a server that is no agent.
+fn server(response: Response) -> String {
+    Receiver::start(move |_, _| response.clone()).address.to_string()
 }
 
 fn add_failing(agent: &Agent, name: &str) {
@@ -82,22 +87,49 @@ fn what_keeps_it_from_checking_is_unknown() {
     ] {
         expect(command(&agent, &Vec::from_iter(line.split(' '))), "UNKNOWN", part);
     }
-    let hangs = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let mut addresses = vec![free_address(), hangs.local_addr().expect("an address")];
-    for response in ["200 OK\r\n\r\n{}", "200 OK\r\n\r\n{\"ready\":true}", "502 No\r\n\r\n<html>"] {
-        let other = TcpListener::bind("127.0.0.1:0").expect("a port");
-        addresses.push(other.local_addr().expect("an address"));
-        thread::spawn(move || {
-            for client in other.incoming().flatten() {
-                let _ = read_request(&client).and_then(|_| write!(&client, "HTTP/1.0 {response}"));
-            }
-        });
+    for (address, part) in [
+        ("http://ann:x@127.0.0.1:1".to_owned(), "is invalid"),
+        (format!("https://{}", agent.address()), "TLS"),
+        (server(Close("HTTP/1.0 200 OK\r\n\r\n{}".into())), ""),
+        (server(Close("HTTP/1.0 200 OK\r\n\r\n{\"ready\":true}".into())), ""),
+        (server(Close("HTTP/1.0 404 No\r\n\r\n<html>".into())), "check the path"),
+        (server(Close("SSH-2.0-OpenSSH\r\n\r\n".into())), ""),
+    ] {
+        expect(plugin(&agent, &["--addr", &address]), "UNKNOWN", part);
     }
-    for address in addresses {
-        expect(plugin(&agent, &["--addr", &address.to_string()]), "UNKNOWN", "");
-    }
+    let mut without_token = plugin(&agent, &["--addr", &agent.address().to_string()]);
+    without_token.env("BELLWETHER_TOKEN_FILE", agent.home().join("missing"));
+    expect(without_token, "UNKNOWN", "missing");
     let full = File::create("/dev/full").expect("the device exists");
     assert_eq!(plugin(&agent, &[]).stdout(full).status().expect("it runs").code(), Some(3));
+}
+
+#[test]
+fn an_agent_that_does_not_respond_is_critical() {
+    let agent = Agent::start();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let hangs = listener.local_addr().expect("an address");
+    let begun = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
+    let mut addresses = vec![
+        free_address().to_string(),
+        agent.home().join("missing.sock").display().to_string(),
+        hangs.to_string(),
+        server(Close(Vec::new())),
+        server(Close(begun.into())),
+        server(Hold(begun.into())),
+    ];
+    if bellwether::tls::UNSUPPORTED.is_none() {
+        addresses.push(format!("https://{hangs}"));
+    }
+    for status in [502, 503, 504] {
+        addresses.push(server(Close(format!("HTTP/1.0 {status} No\r\n\r\n<html>").into())));
+    }
+    thread::scope(|scope| {
+        for address in &addresses {
+            let plugin = plugin(&agent, &["--addr", address]);
+            scope.spawn(|| expect(plugin, "CRITICAL", ""));
+        }
+    });
 }
 
 #[test]

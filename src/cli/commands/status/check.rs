@@ -45,6 +45,7 @@ pub(super) fn check(cx: &CliContext<'_>) -> ExitCode {
     let out = &mut *cx.out.borrow_mut();
     match examine(cx) {
         Ok(result) => result.print(out),
+        Err(failure) if failure.is_outage => report(CheckState::Critical, &failure.message, out),
         Err(failure) => report_unknown(&failure.message, out),
     }
 }
@@ -60,7 +61,11 @@ pub(crate) fn is_meant(words: &[String]) -> bool {
 
 /// Reports that nothing was checked, and why.
 pub(crate) fn report_unknown(why: &str, out: &mut dyn Write) -> ExitCode {
-    CheckResult::new(CheckState::Unknown, why.replace('\n', "; ")).print(out)
+    report(CheckState::Unknown, why, out)
+}
+
+fn report(state: CheckState, why: &str, out: &mut dyn Write) -> ExitCode {
+    CheckResult::new(state, why.replace('\n', "; ")).print(out)
 }
 
 fn examine(cx: &CliContext<'_>) -> Result<CheckResult, Failure> {
@@ -69,7 +74,10 @@ fn examine(cx: &CliContext<'_>) -> Result<CheckResult, Failure> {
     }
     let response = cx.client.exchange(ApiRequest::get("/ready"))?;
     let status = response.status;
-    let ready: Readiness<'_> = read_json(response).unwrap_or_default();
+    let ready: Readiness<'_> = match read_json(response) {
+        Err(failure) if failure.is_outage => return Err(failure),
+        result => result.unwrap_or_default(),
+    };
     if !ready.reasons.is_empty() {
         return Ok(CheckResult::new(CheckState::Critical, not_ready(&ready)));
     }
