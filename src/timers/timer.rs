@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::text::quoted;
 use bellwether_cron::{Zone, Zones};
 
-use super::calendar::TimerCalendar;
+use super::calendar::{Field, TimerCalendar};
 use super::name::UnitName;
 use super::span;
 use super::unit::{Directive, Unit, boolean};
@@ -79,6 +79,14 @@ impl<'a> Timer<'a> {
             timer.remarks.push(format!("{text} applies only to the timer; move it to the service"));
         }
         Ok(timer)
+    }
+
+    /// Whether one of its calendars has each day.
+    pub fn is_daily(&self) -> bool {
+        let dates = [Field::Day, Field::Month, Field::Weekday, Field::Year];
+        let calendars = self.triggers.iter().filter(|entry| entry.key == "OnCalendar");
+        let mut calendars = calendars.filter_map(|entry| TimerCalendar::parse(&entry.value).ok());
+        calendars.any(|calendar| dates.iter().all(|field| calendar.is_full(*field)))
     }
 
     fn read(&mut self, entry: &'a Directive) -> Result<(), String> {

@@ -138,6 +138,12 @@ impl Unit {
         self.ignored.push(format!("{path}:{line}: systemd ignores {what}"));
     }
 
+    /// Whether this service is not masked, and its last `ExecStart` has the word `argument`.
+    pub fn starts_with_argument(&self, argument: &str) -> bool {
+        let command = self.last("Service", "ExecStart", Some).unwrap_or_default();
+        !self.is_masked && command.split(BLANKS).any(|word| word == argument)
+    }
+
     pub(super) fn section(
         &self,
         name: &'static str,

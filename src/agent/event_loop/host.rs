@@ -98,8 +98,9 @@ impl Agent<'_> {
         }
         let mut findings = self.files.findings();
         findings.extend(self.check_settings());
-        if let Some(backups) = &self.host.backups {
-            findings.extend(backups.findings());
+        if let Some(backups) = &mut self.host.backups {
+            let units = Path::new(SYSTEMD_DIR).is_dir().then(|| UnitPath::system(None));
+            findings.extend(backups.findings(units.as_ref(), self.now));
         }
         findings.extend(facts.check_default_user());
         if let Some(proxy) = &self.host.proxy_user {

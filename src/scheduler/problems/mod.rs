@@ -21,7 +21,7 @@ mod tests;
 mod tracker;
 mod words;
 
-pub use backups::{BackupHost, backup_failed};
+pub use backups::{BackupHost, BackupWatch, backup_failed, backup_overdue};
 pub use host::{
     CATCHUP_VARIABLE, CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES,
     UnitFiles, cron_line, cron_line_of, original_command, subjects_of,

@@ -7,6 +7,7 @@ use crate::common::{Agent, DEADLINE, pass, wait_until};
 use crate::notify::serve;
 use bellwether::cron::civil::format_utc;
 use bellwether::sys::clock;
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -217,6 +218,57 @@ fn an_earlier_backup_is_a_problem_until_it_is_acknowledged_or_the_host_was_retir
     fs::write(host.path("lib/bellwether/backup-failed"), "").expect("room");
     succeed(&agent, "reload --data-dir DIR");
     wait_for_problems(&agent, &["backup_failed"]);
+}
+
+#[test]
+fn a_missing_backup_stays_a_problem_until_one_is_taken_or_none_is_due() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let host = Host::new();
+    let units = host.path("units");
+    let script = format!(
+        "mount -t tmpfs run /run; mkdir /run/systemd; ln -s {} /run/systemd/system",
+        units.display()
+    );
+    let through =
+        format!("unset LD_PRELOAD; exec unshare -m sh -ec '{script}; exec \"$@\"' sh \"$@\"");
+    let backups = host.path("backups/bellwether").display().to_string();
+    for (unit, addition) in [
+        ("timer", None),
+        ("service", None),
+        ("timer", Some("OnCalendar=\nOnCalendar=Mon 04:10\n")),
+        ("service", Some("ExecStart=\nExecStart=bellwether backup /srv/backups\n")),
+        ("", None),
+    ] {
+        fs::create_dir_all(&units).expect("room");
+        for kind in ["timer", "service"] {
+            let name = format!("bellwether-backup.{kind}");
+            let packaged = format!("{}/packaging/systemd/{name}", env!("CARGO_MANIFEST_DIR"));
+            let text = fs::read_to_string(packaged).expect("the unit");
+            fs::write(units.join(name), text.replace("/var/backups/bellwether", &backups))
+                .expect("room");
+        }
+        let agent = Agent::builder().through(&through).flag("--config", "/dev/null");
+        let mut agent = agent.data_dir(host.path("lib/bellwether")).start();
+        wait_for_problems(&agent, &[]);
+        // An agent leaves this mark after it has waited for the timer, which no test can do.
+        agent.stop();
+        fs::write(host.path("lib/bellwether/backup-overdue"), "").expect("room");
+        agent.restart();
+        wait_for_text(&agent, "status", "no daily backup was taken");
+        if unit.is_empty() {
+            host.back_up(&agent);
+        } else {
+            let path = units.join(format!("bellwether-backup.{unit}"));
+            let text = fs::read_to_string(&path).expect("the unit");
+            // An empty unit is masked.
+            fs::write(path, addition.map_or(String::new(), |more| text + more)).expect("room");
+        }
+        succeed(&agent, "reload --data-dir DIR");
+        wait_for_problems(&agent, &[]);
+        host.lose(agent);
+    }
 }
 
 #[test]

@@ -75,7 +75,7 @@ pub enum ProblemCause {
     ReceiverUnreachable,
     /// An agent is rejected, because another one has started from a copy of its data directory.
     NodeCopied,
-    /// The last daily backup of a server has failed.
+    /// The last daily backup of a server has failed, or none was taken for days.
     BackupFailed,
     /// A server has the backup of an earlier cluster, which nobody has restored.
     BackupUnrestored,
