@@ -1,6 +1,6 @@
 //! Paging for all lists, and the filters and sort orders of the list of jobs.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use crate::error::ApiError;
 use crate::index::order::{JobOrder, OrderSnapshot, Rank};
 use crate::jobs::read::placement::is_on_node;
 use crate::router::params::{
-    DISABLED, END, GROUP, JOB_SORT, METADATA, ON_NODE, ORDER, START, STATUS, USER,
+    DISABLED, END, GROUP, IDS, JOB_SORT, METADATA, ON_NODE, ORDER, START, STATUS, USER,
 };
 use crate::router::selectors;
 use crate::types::JobStateName;
@@ -134,6 +134,8 @@ impl Page {
 /// Which jobs a client wants, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct JobQuery {
+    /// Only the jobs with these names, unless there are none.
+    names: BTreeSet<String>,
     selection: Selection,
     user: Option<String>,
     group: Option<String>,
@@ -191,6 +193,7 @@ impl JobQuery {
         let status = call.word(&STATUS)?;
         let sort = call.word(&JOB_SORT)?;
         Ok(Self {
+            names: call.names(&IDS).map(str::to_owned).collect(),
             selection: selectors::selection(call, &METADATA)?,
             user: call.text(&USER).map(str::to_owned),
             group: call.text(&GROUP).map(str::to_owned),
@@ -271,7 +274,9 @@ impl JobQuery {
 
     /// Whether `job` passes the filters. Reading its definition is slow, so that comes last.
     fn matches(&self, view: &ApiView<'_>, job: &Job) -> bool {
-        self.matches_state(view, job) && self.matches_definition(view, job)
+        (self.names.is_empty() || self.names.contains(&*job.name))
+            && self.matches_state(view, job)
+            && self.matches_definition(view, job)
     }
 
     fn matches_state(&self, view: &ApiView<'_>, job: &Job) -> bool {

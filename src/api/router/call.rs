@@ -89,6 +89,11 @@ impl<'a> Call<'a> {
         self.values(param).next().filter(|value| !value.is_empty())
     }
 
+    /// The texts of a `param` that may be repeated, without empty ones.
+    pub(crate) fn names(&self, param: &RouteParam) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.values(param).filter(|value| !value.is_empty())
+    }
+
     /// Whether the route names `param`.
     pub(crate) fn takes(&self, param: &RouteParam) -> bool {
         self.params.contains(param)

@@ -37,7 +37,7 @@ pub(crate) enum ParamKind {
     Time,
     /// Texts by name: `key[name]=text`.
     Texts,
-    /// A list of names in a body, or one name.
+    /// Names. A body has a list of them, or one; a query repeats the key.
     Names,
 }
 
@@ -196,6 +196,8 @@ pub(crate) const MEMBER_SORT: RouteParam = sort(&["id", "Name", "Status"]);
 
 pub(crate) const TEXT: RouteParam =
     text("q", "Only jobs with this substring in name or displayname, case-insensitive");
+pub(crate) const IDS: RouteParam =
+    names("id", "Only the jobs with these names; repeat the parameter for each");
 pub(crate) const STATUS: RouteParam = word(
     "status",
     &["untriggered", "running", "success", "failed", "partially_failed", "failing"],
@@ -228,8 +230,8 @@ pub(crate) const HTTP_STATUS: RouteParam = text(
      stands for no response",
 );
 /// What [`crate::response::paging::JobQuery`] reads besides these.
-pub(super) const JOB_FILTERS: [RouteParam; 9] =
-    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP, ON_NODE];
+pub(super) const JOB_FILTERS: [RouteParam; 10] =
+    [IDS, TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP, ON_NODE];
 /// The router applies this one, by narrowing the scope of the caller.
 pub(crate) const OF_USER: RouteParam =
     text("user", "Responds as if only the jobs with this run_as_user existed");

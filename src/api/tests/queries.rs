@@ -38,7 +38,10 @@ fn an_invalid_value_names_its_parameter() {
     for (param, request) in all_params() {
         let needed = if request.contains("/schedule/") { "&schedule=@daily" } else { "" };
         let response = world.ask(&format!("{request}nonsense{needed}"));
-        let is_free = matches!(param.kind, ParamKind::Flag | ParamKind::Text | ParamKind::Texts);
+        let is_free = matches!(
+            param.kind,
+            ParamKind::Flag | ParamKind::Text | ParamKind::Texts | ParamKind::Names
+        );
         // Like Dkron, `/v1/stats` takes its default for an invalid number of days.
         let has_default = param.key == "days";
         if response.status == 400 || !is_free && !has_default {
