@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use bellwether_base::exec::order::{AbnormalEnd, StartStage};
+use bellwether_base::exec::order::{AbnormalEnd, Discarded, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
@@ -184,6 +184,7 @@ impl Cause {
             clauses.extend(self.limit());
             clauses.extend(self.pipe().map(str::to_owned));
             clauses.extend(lasting(&self.spec, &|_| true).into_iter().next());
+            clauses.extend(self.discarded().map(str::to_owned));
         }
         if let Some(retry) = &self.retry {
             clauses.push(format!("its retry did not start: {}", clause(retry)));
@@ -235,6 +236,23 @@ impl Cause {
                 "a command of its pipe was ended because the next one, such as head, read no more",
             ),
             _ => Some("that may be the status of any command in its pipe"),
+        }
+    }
+
+    /// Why the output may not tell what has gone wrong.
+    fn discarded(&self) -> Option<&'static str> {
+        if http::is_request(&self.spec) {
+            return None;
+        }
+        let mut spec = SpecReader::new(&self.spec);
+        let words = command_words(&spec.command().get()).ok()?;
+        let Discarded { stdout, stderr } =
+            if spec.shell().is_default() { words.discarded() } else { words.discarded_at_end() };
+        match (stdout, stderr) {
+            (true, true) => Some("the command discards its output"),
+            (true, false) => Some("the command discards its standard output"),
+            (false, true) => Some("the command discards its standard error"),
+            (false, false) => None,
         }
     }
 

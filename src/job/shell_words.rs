@@ -7,6 +7,7 @@
 //! `shell`.
 
 use bellwether_base::exec::SHELL_COMMANDS;
+use bellwether_base::exec::order::Discarded;
 use bellwether_base::text::{Diagnostic, is_invisible};
 
 /// Longest command, in bytes.
@@ -44,7 +45,7 @@ impl CommandWords {
     }
 
     /// The redirections at the end of the command, such as `>` `/dev/null` `2>&1`. The program does
-    /// not get them. Like Dkron, the agent leaves them out.
+    /// not get them.
     pub fn redirections(&self) -> Vec<&str> {
         self.words[self.end..].iter().map(|word| &*word.text).collect()
     }
@@ -149,11 +150,22 @@ impl CommandWords {
         self.words.first().is_some_and(|program| file_name(&program.text) == "ssh")
     }
 
-    /// Whether the command ends by discarding the standard output.
+    /// The streams that the command sends to `/dev/null`, wherever it says so.
+    pub fn discarded(&self) -> Discarded {
+        if self.is_remote() {
+            return self.discarded_at_end();
+        }
+        discarded_by(&self.words)
+    }
+
+    /// The streams that the redirections at the end of the command send to `/dev/null`.
+    pub fn discarded_at_end(&self) -> Discarded {
+        discarded_by(&self.words[self.end..])
+    }
+
+    /// Whether nothing is left of the output.
     pub fn discards_output(&self) -> bool {
-        let redirections = self.redirections().join(" ").replace("> ", ">");
-        let mut words = redirections.split(' ').map(|word| word.trim_start_matches(['1', '&']));
-        words.any(|word| word.starts_with('>') && word.ends_with(">/dev/null"))
+        self.discarded() == Discarded { stdout: true, stderr: true }
     }
 
     /// Whether a shell would connect two of its commands by a pipe.
@@ -299,6 +311,41 @@ fn redirection(word: &CommandWord) -> Option<&str> {
     let operators = [">>", ">|", ">&", "<&", ">", "<"];
     let file = operators.iter().find_map(|start| operator.strip_prefix(start))?;
     (!file.contains(['<', '>', '|', '&', ';', '('])).then_some(file)
+}
+
+/// Follows the redirections in `words` from left to right, as a shell does.
+fn discarded_by(words: &[CommandWord]) -> Discarded {
+    let mut text = String::new();
+    for word in words {
+        if word.has_operator || text.ends_with("> ") || text.ends_with(">& ") {
+            text.push_str(&word.text);
+        }
+        text.push(' ');
+    }
+    let mut discarded = Discarded::default();
+    let mut rest = text.as_str();
+    while let Some((before, after)) = rest.split_once('>') {
+        let is_copy = after.starts_with('&');
+        let after = after.trim_start_matches(['>', '|', '&', ' ']);
+        let end = after.find([' ', '<', '>', ';', '&', '|']).unwrap_or(after.len());
+        let (file, further) = after.split_at(end);
+        rest = further;
+        let is_null = match (is_copy, file) {
+            (_, "/dev/null") | (true, "-") => true,
+            (_, "/dev/stdout") | (true, "1") => discarded.stdout,
+            (_, "/dev/stderr") | (true, "2") => discarded.stderr,
+            _ => false,
+        };
+        let stream = before.rsplit(' ').next().unwrap_or_default();
+        if stream.ends_with('&') || (stream.is_empty() && is_copy && file == "/dev/null") {
+            discarded = Discarded { stdout: is_null, stderr: is_null };
+        } else if stream == "2" {
+            discarded.stderr = is_null;
+        } else if stream == "1" || stream.parse::<u8>().is_err() {
+            discarded.stdout = is_null;
+        }
+    }
+    discarded
 }
 
 /// Whether a shell would set a variable, as in `LANG=C sort`.
@@ -478,32 +525,60 @@ mod tests {
 
     #[test]
     fn redirections_at_the_end_of_a_command_are_left_out() {
-        for (command, argv, left_out, discards_output) in [
-            ("ls / > /dev/null 2>&1", "ls /", "> /dev/null 2>&1", true),
-            ("a 1>>/dev/null 2>/dev/null", "a", "1>>/dev/null 2>/dev/null", true),
-            ("a &>/dev/null", "a", "&>/dev/null", true),
-            ("a 2> /dev/null", "a", "2> /dev/null", false),
-            ("a &> x", "a", "&> x", false),
-            ("a >> x 2>&1 < /dev/null", "a", ">> x 2>&1 < /dev/null", false),
-            ("a >| 'x y'", "a", ">| x y", false),
-            ("a > x b", "a > x b", "", false),
-            ("a > x 2>&1 &", "a > x 2>&1 &", "", false),
-            ("a > x; b", "a > x; b", "", false),
-            ("a > x | b > y", "a > x | b", "> y", false),
-            ("a >", "a >", "", false),
-            ("a > > x", "a >", "> x", false),
-            ("a '>' x", "a > x", "", false),
-            ("a \\> x", "a > x", "", false),
-            ("a b>c", "a b>c", "", false),
-            ("a <(b)", "a <(b)", "", false),
-            ("a << EOF", "a << EOF", "", false),
-            ("> x", "> x", "", false),
-            ("2>&1", "2>&1", "", false),
+        for (command, argv, left_out) in [
+            ("ls / > /dev/null 2>&1", "ls /", "> /dev/null 2>&1"),
+            ("a 1>>/dev/null 2>/dev/null", "a", "1>>/dev/null 2>/dev/null"),
+            ("a &>/dev/null", "a", "&>/dev/null"),
+            ("a 2> /dev/null", "a", "2> /dev/null"),
+            ("a &> x", "a", "&> x"),
+            ("a >> x 2>&1 < /dev/null", "a", ">> x 2>&1 < /dev/null"),
+            ("a >| 'x y'", "a", ">| x y"),
+            ("a > x b", "a > x b", ""),
+            ("a > x 2>&1 &", "a > x 2>&1 &", ""),
+            ("a > x; b", "a > x; b", ""),
+            ("a > x | b > y", "a > x | b", "> y"),
+            ("a >", "a >", ""),
+            ("a > > x", "a >", "> x"),
+            ("a '>' x", "a > x", ""),
+            ("a \\> x", "a > x", ""),
+            ("a b>c", "a b>c", ""),
+            ("a <(b)", "a <(b)", ""),
+            ("a << EOF", "a << EOF", ""),
+            ("> x", "> x", ""),
+            ("2>&1", "2>&1", ""),
         ] {
             let words = command_words(command).unwrap();
             assert_eq!(words.redirections().join(" "), left_out, "{command:?}");
-            assert_eq!(words.discards_output(), discards_output, "{command:?}");
             assert_eq!(words.into_argv().join(" "), argv, "{command:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_streams_that_a_shell_would_discard_are_discarded() {
+        for (command, stdout, stderr) in [
+            ("a > /dev/null", true, false),
+            ("a 1>>/dev/null", true, false),
+            ("a 2> /dev/null", false, true),
+            ("a >/dev/null 2>&1", true, true),
+            ("a 2>&1 >/dev/null", true, false),
+            ("a 2>&1>/dev/null", true, false),
+            ("a 2>/dev/null >&2", true, true),
+            ("a >&2 2>/dev/null", false, true),
+            ("a >/dev/null 2>/dev/stdout", true, true),
+            ("a &>/dev/null", true, true),
+            ("a &>> /dev/null", true, true),
+            ("a >& /dev/null", true, true),
+            ("a >\"/dev/null\" b", true, false),
+            ("a b2>/dev/null", true, false),
+            ("a >/dev/null 2>&1 &", true, true),
+            ("a >log 2>/dev/null", false, true),
+            ("a 3>/dev/null </dev/null", false, false),
+            ("a -o /dev/null '>' /dev/null 'b >/dev/null'", false, false),
+            ("ssh db1 a >/dev/null && b", false, false),
+            ("ssh db1 a >/dev/null", true, false),
+        ] {
+            let found = command_words(command).unwrap().discarded();
+            assert_eq!(found, Discarded { stdout, stderr }, "{command}");
         }
     }
 

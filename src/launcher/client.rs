@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use bellwether_base::exec::order::Discarded;
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::spawn::{DirFallback, Image, SpawnStep, StartError};
@@ -45,6 +46,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
         nice: None,
         user: None,
         new_file: None,
+        discarded: Discarded::default(),
         signals: signal::Changed::now(),
     };
     let spawned = spawn::spawn(image, null.as_fd(), log.as_fd())?;

@@ -84,8 +84,7 @@ fn without_a_shell_a_command_does_the_same_or_is_refused() {
         let reply = agent.unix().post("/v1/jobs", job);
         if reply.status == 400 {
             assert_eq!(reply.json()["field"], "command", "{command}");
-        } else if !command.contains("/dev/null") {
-            // The history keeps what a shell would discard.
+        } else {
             check_run(&agent, number, command);
             the_same += 1;
         }

@@ -27,6 +27,23 @@ pub const OUTPUT_KEPT_BYTES: u64 = 16 * 1024 * 1024;
 /// Most bytes of output that an [`Exit`] carries.
 pub const TAIL_MAX_BYTES: usize = 16 * 1024;
 
+/// The scripts that stand for a program whose output is discarded. The launcher of 0.8.0 runs them.
+/// A later one leaves out the shell, which would change the environment and hide a failed start.
+const DISCARDING: [(Discarded, &str); 3] = [
+    (Discarded { stdout: true, stderr: false }, r#"exec "$@" >/dev/null"#),
+    (Discarded { stdout: false, stderr: true }, r#"exec "$@" 2>/dev/null"#),
+    (Discarded { stdout: true, stderr: true }, r#"exec "$@" >/dev/null 2>&1"#),
+];
+
+/// The streams of a process that go to `/dev/null`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Discarded {
+    /// Its standard output.
+    pub stdout: bool,
+    /// Its standard error.
+    pub stderr: bool,
+}
+
 /// The program to execute.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Program {
@@ -40,6 +57,27 @@ impl Program {
     /// The program with these words.
     pub fn of(words: &[&str]) -> Self {
         Self::Words(words.iter().map(|word| (*word).to_owned()).collect())
+    }
+
+    /// The program with these `words`, of whose output a part may be `discarded`.
+    pub fn discarding(discarded: Discarded, words: Vec<String>) -> Self {
+        let Some((_, script)) = DISCARDING.iter().find(|(it, _)| *it == discarded) else {
+            return Self::Words(words);
+        };
+        let shell = ["/bin/sh", "-c", script, "sh"].map(str::to_owned);
+        Self::Words(shell.into_iter().chain(words).collect())
+    }
+
+    /// The arguments from which [`Self::discarding`] has made these `words`.
+    pub fn split_discarding(words: &[String]) -> (Discarded, &[String]) {
+        for (discarded, script) in DISCARDING {
+            if let Some((shell, rest @ [_, ..])) = words.split_first_chunk::<4>()
+                && *shell == ["/bin/sh", "-c", script, "sh"]
+            {
+                return (discarded, rest);
+            }
+        }
+        (Discarded::default(), words)
     }
 
     /// Whether it is one of the programs of an HTTP job.

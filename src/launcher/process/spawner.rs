@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use bellwether_base::exec::order::{Program, SpawnOrder, StartStage};
+use bellwether_base::exec::order::{Discarded, Program, SpawnOrder, StartStage};
 use bellwether_base::exec::{CALLER, NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
@@ -115,9 +115,14 @@ impl Spawner {
             ("USER", &*user.name),
         ]);
         env.extend(order.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        let words = match &order.program {
-            Program::Words(words) => words.clone(),
-            Program::Shell(text) => vec![SHELL.into(), "-c".into(), text.clone()],
+        let (discarded, words) = match &order.program {
+            Program::Words(words) => {
+                let (discarded, words) = Program::split_discarding(words);
+                (discarded, words.to_vec())
+            }
+            Program::Shell(text) => {
+                (Discarded::default(), vec![SHELL.into(), "-c".into(), text.clone()])
+            }
         };
         let program = words.first().map_or("", String::as_str);
         let paths = candidates(program, env.get("PATH").copied().unwrap_or(DEFAULT_PATH));
@@ -141,6 +146,7 @@ impl Spawner {
             nice: order.extras.limits.nice.map(|nice| nice.min(NICE_MAX) as u8),
             user: user.identity.clone(),
             new_file: None,
+            discarded,
             signals: self.signals,
         })
     }
@@ -261,6 +267,7 @@ impl Spawner {
             nice: None,
             user: None,
             new_file: None,
+            discarded: Discarded::default(),
             signals: self.signals.blocking_sigterm(),
         };
         let Spawned { pid, report } =
@@ -319,6 +326,7 @@ fn share_file(
         directory: c"/".into(),
         new_file: Some(NewFile { socket: copier_socket.as_raw_fd(), role }),
         limits: Vec::new(),
+        discarded: Discarded::default(),
         ..job.clone()
     })
 }

@@ -12,6 +12,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::exec::order::Discarded;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::FileVersion;
 use bellwether_sys::path::PathHandle;
@@ -176,6 +177,7 @@ impl Service {
             nice: None,
             user: None,
             new_file: None,
+            discarded: Discarded::default(),
             signals: signal::Changed::now(),
         };
         let log = io::stderr().as_fd().try_clone_to_owned()?;

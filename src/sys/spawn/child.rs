@@ -161,6 +161,12 @@ fn prepare(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
         }
         in_step(SpawnStep::Descriptors, duplicate(libc::STDOUT_FILENO, FILE_SOCKET_FD, 0))?;
     }
+    if image.discarded.stdout {
+        in_step(SpawnStep::Descriptors, discard(libc::STDOUT_FILENO))?;
+    }
+    if image.discarded.stderr {
+        in_step(SpawnStep::Descriptors, discard(libc::STDERR_FILENO))?;
+    }
     in_step(SpawnStep::Directory, change_directory(plan))?;
     // The signals have no step of their own.
     in_step(SpawnStep::Exec, image.signals.set_defaults())
@@ -191,6 +197,17 @@ fn duplicate(from: RawFd, to: RawFd, flags: c_int) -> Result<(), i32> {
     // SAFETY: all arguments are numbers. The child has its own table of descriptors, and never
     // returns to the owner of `to`.
     unsafe { call_with_int(libc::SYS_dup3, from, to as usize, flags as usize) }?;
+    Ok(())
+}
+
+/// Replaces `stream` by `/dev/null`, which gets the lowest free descriptor. The limits of the child
+/// may allow no further one.
+fn discard(stream: RawFd) -> Result<(), i32> {
+    // SAFETY: the argument is a number. The child has its own table of descriptors.
+    unsafe { call_with_int(libc::SYS_close, stream, 0, 0) }?;
+    let path = c"/dev/null".as_ptr().expose_provenance();
+    // SAFETY: reads a string that ends in a NUL.
+    unsafe { call_with_int(libc::SYS_openat, libc::AT_FDCWD, path, libc::O_WRONLY as usize) }?;
     Ok(())
 }
 

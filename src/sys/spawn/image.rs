@@ -3,6 +3,8 @@
 use std::ffi::{CStr, CString};
 use std::os::fd::RawFd;
 
+use bellwether_base::exec::order::Discarded;
+
 use crate::limits::{self, Resource};
 use crate::signal;
 use crate::user::ProcessIdentity;
@@ -33,6 +35,8 @@ pub struct Image {
     pub user: Option<ProcessIdentity>,
     /// A new file that this child creates or waits for.
     pub new_file: Option<NewFile>,
+    /// The streams that go to `/dev/null` instead of the output.
+    pub discarded: Discarded,
     /// The signals whose default actions must be restored.
     pub signals: signal::Changed,
 }

@@ -6,6 +6,7 @@ use super::child::{STACK_BYTES, STEPS, StackLine, encode_report};
 use super::*;
 use crate::limits;
 use crate::user::ProcessIdentity;
+use bellwether_base::exec::order::Discarded;
 use bellwether_needs::{Need, has, skip};
 
 #[test]
@@ -30,6 +31,7 @@ fn image(words: &[&str], paths: &[&str]) -> Image {
         nice: None,
         user: None,
         new_file: None,
+        discarded: Discarded::default(),
         signals: signal::Changed::now(),
     }
 }

@@ -5,6 +5,7 @@ mod alerts;
 mod calls;
 mod commands;
 mod places;
+mod prompt;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
