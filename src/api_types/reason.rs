@@ -233,7 +233,8 @@ impl Cause {
         }
         match self.ending.exit_code? {
             BROKEN_PIPE => Some(
-                "a command of its pipe was ended because the next one, such as head, read no more",
+                "a command of its pipe was ended because the next one read no more; if that is \
+                 normal, write it as in { ls || true; } | head",
             ),
             _ => Some("that may be the status of any command in its pipe"),
         }

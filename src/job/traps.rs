@@ -2,7 +2,8 @@
 //! their author has meant.
 //!
 //! A request or a file with a trap is refused. Released versions have stored such jobs, so these
-//! still load, can be disabled or changed in other keys, and come back from a backup.
+//! still load, can be disabled or changed in other keys, and come back from a backup. A trap
+//! [`of_command`] refuses only a command that is new or changed.
 
 use serde_json::{Map, Value};
 
@@ -16,6 +17,7 @@ use super::fields::config::{CALLBACK_KEYS, REQUEST_KEYS};
 use super::fields::part_names::shown_part;
 use super::fields::process::{Executor, Shell};
 use super::fields::recipient::CRONTAB_KEY;
+use super::script::{bash_for, cut_pipe};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, Spec};
@@ -24,7 +26,7 @@ use crate::{NotificationKind, NotificationRule};
 
 /// The traps in `spec` at `now`. `names_shell` says whether its author has given the key `shell`.
 pub(super) fn of(spec: &Spec, names_shell: bool, now: Second) -> Vec<DefinitionError> {
-    let mut traps = lasting(spec);
+    let mut traps = of_values(spec);
     if !names_shell && traps.iter().all(|trap| trap.field.as_deref() != Some("command")) {
         traps.extend(unread_syntax(spec));
     }
@@ -36,6 +38,20 @@ pub(super) fn of(spec: &Spec, names_shell: bool, now: Second) -> Vec<DefinitionE
 
 /// The traps that harm each run of a stored job.
 pub fn lasting(spec: &Spec) -> Vec<DefinitionError> {
+    let mut traps = of_values(spec);
+    traps.extend(of_command(spec));
+    traps
+}
+
+/// The lasting trap in the way that the shell of `spec` reads its command.
+pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
+    if spec.executor != Executor::Shell || spec.shell != Shell::Bash {
+        return None;
+    }
+    cut_pipe(&spec.command)
+}
+
+fn of_values(spec: &Spec) -> Vec<DefinitionError> {
     let mut traps = Vec::new();
     traps.extend(missing_shell(spec));
     traps.extend(carriage_returns(spec));
@@ -65,7 +81,12 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
     }
     // In JSON, the end of a line begins with a backslash.
     let command = spec.command().json();
-    let signs: &[u8] = if spec.shell().is_default() { b"<>&|;\\" } else { b"\\" };
+    let shell = spec.shell();
+    let signs: &[u8] = match shell.json() {
+        _ if shell.is_default() => b"<>&|;\\",
+        b"\"bash\"" => b"|\\",
+        _ => b"\\",
+    };
     has_any(command, signs)
         || CompactObject(spec.executor_config().json()).pairs().any(is_unknown)
         || has_any(spec.env().json(), b"$~ ")
@@ -79,11 +100,14 @@ pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
     }
     // Notifications have this text, so it quotes no word: that may be the end of a password.
     let words = command_words(&spec.command).ok()?;
+    let bash = bash_for(&spec.command);
     let why = if words.redirected_file().is_some() {
-        "no shell reads it, so the redirection to a file has no effect; add shell = bash"
+        format!("no shell reads it, so the redirection to a file has no effect; add shell = {bash}")
     } else if words.has_further_commands() {
-        "no shell reads it, so only its first program runs, with the other commands as \
-         arguments; add shell = bash, or write them in quotes on one line if that is meant"
+        format!(
+            "no shell reads it, so only its first program runs, with the other commands as \
+             arguments; add shell = {bash}, or write them in quotes on one line if that is meant"
+        )
     } else {
         return None;
     };
@@ -283,7 +307,8 @@ mod tests {
         let draft = Draft::parse(job.to_string().as_bytes()).unwrap();
         let job = draft.finish(stored, mode, None, &context()).unwrap();
         assert!(lasting(job.spec()).is_empty() || may_have_lasting(job.canonical()), "{keys}");
-        job.traps.first().map(ToString::to_string).unwrap_or_default()
+        let stored = stored.map(Spec::to_bytes);
+        job.check_traps(stored.as_deref()).err().map(|it| it.to_string()).unwrap_or_default()
     }
 
     #[test]
@@ -348,6 +373,10 @@ mod tests {
             (call("expectbody"), "executor_config.expectbody: would have no effect; write expectB"),
             (call("header"), "write headers"),
             (call("project"), ""),
+            (json!({"command": "a | head"}), "add shell = /bin/bash"),
+            (json!({"command": "a | head", "shell": "bash"}), "shell: with pipefail"),
+            (json!({"command": "a | head; b | c", "shell": "bash"}), "command: with pipefail"),
+            (json!({"command": "a | head; b | c", "shell": "/bin/bash"}), ""),
             (json!({"command": "a\r\nb", "shell": true}), "carriage returns"),
             (json!({"command": "printf 'a\r\nb'", "shell": true}), ""),
             (json!({"command": "#!/bin/bash -eu\na", "shell": true}), "write set -e"),

@@ -24,6 +24,8 @@ pub struct ValidJob {
     pub is_disabled_by_file: bool,
     /// Why the definition must be refused, unless it is from a backup: see [`traps`](crate::traps).
     pub traps: Vec<DefinitionError>,
+    /// The same, unless the stored job has this command and this shell.
+    pub command_trap: Option<DefinitionError>,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
     /// header. They have only visible ASCII characters and no commas.
     pub ignored: Vec<String>,
@@ -44,13 +46,20 @@ pub enum RunOnOrigin {
 }
 
 impl ValidJob {
+    /// `stored` is the canonical form of the job that this one replaces.
+    ///
     /// # Errors
-    /// The first of the [`traps`](Self::traps).
-    pub fn check_traps(&self) -> Result<(), DefinitionError> {
-        match self.traps.first() {
-            Some(trap) => Err(trap.clone()),
-            None => Ok(()),
+    /// The first of the [`traps`](Self::traps), or the [`command_trap`](Self::command_trap).
+    pub fn check_traps(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
+        if let Some(trap) = self.traps.first() {
+            return Err(trap.clone());
         }
+        let Some(trap) = &self.command_trap else { return Ok(()) };
+        let Spec { command, shell, executor, .. } = &self.spec;
+        let is_unchanged = stored.and_then(|it| Spec::from_bytes(it).ok()).is_some_and(|stored| {
+            (&stored.command, &stored.shell, &stored.executor) == (command, shell, executor)
+        });
+        if is_unchanged { Ok(()) } else { Err(trap.clone()) }
     }
 
     /// Gives the job another `start_deadline`.
@@ -89,6 +98,7 @@ impl ValidJob {
             awaits_parent_hosts: false,
             is_disabled_by_file: false,
             traps: Vec::new(),
+            command_trap: None,
             ignored: Vec::new(),
             warnings,
         }

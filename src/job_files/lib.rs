@@ -51,6 +51,8 @@ pub struct CheckedFile {
     /// What can be read, but would not do what it says. A job file is then refused. The other
     /// lines of a crontab run.
     pub traps: Vec<FileError>,
+    /// The same for commands that are new or changed, which only the leader knows.
+    pub command_traps: Vec<FileError>,
     /// Whether it exceeds the limits of a node by itself. Then that is its only error.
     is_too_large: bool,
 }
@@ -121,6 +123,11 @@ pub fn check(
             // Cron would run a line in the same way, and the reader of crontabs has its own words.
             if !matches!(kind, FileKind::Cron(_)) {
                 checked.traps.extend(valid.traps.iter().map(|trap| located(&job, trap)));
+                if valid.traps.is_empty()
+                    && let Some(trap) = &valid.command_trap
+                {
+                    checked.command_traps.push(located(&job, trap));
+                }
                 if errors.is_empty() {
                     let warnings = valid.warnings.iter();
                     checked.warnings.extend(warnings.map(|it| located_warning(&job, it)));

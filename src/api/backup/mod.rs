@@ -669,7 +669,7 @@ impl Restore {
         job.run_on_origin = Some(run_on_origin);
         job.is_disabled_by_file = self.plan.is_written() && job.spec().disabled && !stays_disabled;
         if kept == Kept::default() || is_from_dkron {
-            job.check_traps()?;
+            job.check_traps(view.state.job_named(&name).map(|job| &*job.spec))?;
         }
         job.warnings.extend(traps::lasting(job.spec()).iter().map(ToString::to_string));
         if kept == Kept::default() {

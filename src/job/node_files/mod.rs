@@ -96,7 +96,7 @@ impl Source {
     /// The first value that is invalid, or that such a file may not have.
     pub fn define(&self, draft: Draft, context: &Context<'_>) -> Result<ValidJob, DefinitionError> {
         let context = Context { nodes: 1, default_run_on: RunOn::All, ..*context };
-        let ValidJob { mut spec, warnings, traps, .. } =
+        let ValidJob { mut spec, warnings, traps, command_trap, .. } =
             draft.finish(None, Mode::Replace, None, &context)?;
         check_keys(&spec)?;
         for name in [&mut spec.name, &mut spec.parent_job, &mut spec.lock] {
@@ -119,7 +119,7 @@ impl Source {
         let job = ValidJob::new(spec, None)?;
         Spec::from_bytes(&job.canonical)
             .map_err(|why| DefinitionError::of_whole(why.to_string()))?;
-        Ok(ValidJob { warnings, traps, ..job })
+        Ok(ValidJob { warnings, traps, command_trap, ..job })
     }
 }
 

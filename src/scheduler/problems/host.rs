@@ -10,7 +10,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_cron as cron;
 use bellwether_job::fields::process::BASH;
 use bellwether_job::shell_words::after_umask;
-use bellwether_job::{Executor, Shell, Spec, guard};
+use bellwether_job::{Executor, Spec, guard};
 
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
@@ -287,7 +287,7 @@ pub fn subjects_of(spec: &Spec) -> Vec<ProblemSubject> {
         subjects.push(ProblemSubject::User(user.clone()));
         subjects.push(ProblemSubject::CronLine(cron_line_of(spec)));
     }
-    if spec.executor == Executor::Shell && spec.shell == Shell::Bash {
+    if spec.executor == Executor::Shell && spec.shell.path() == Some(BASH) {
         subjects.push(ProblemSubject::file(BASH));
     }
     for request in spec.secrets.requests() {

@@ -11,9 +11,10 @@ use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::ident::JobId;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
+use bellwether_job::fields::process::BASH;
 use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LINE_KEY};
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{Shell, Spec, SpecReader, traps};
+use bellwether_job::{Spec, SpecReader, traps};
 
 use super::host::{HostFacts, subjects_of};
 use crate::schedule::{any_node_fits, fits, wanted_nodes};
@@ -69,8 +70,10 @@ impl NeedIndex {
 
     /// Returns whether the job was in the index.
     pub(super) fn remove(&mut self, id: JobId) -> bool {
-        let Some(IndexedJob { needs, cron_line, .. }) = self.jobs.remove(&id) else { return false };
-        self.of_definitions.remove(&id);
+        let has_finding = self.of_definitions.remove(&id).is_some();
+        let Some(IndexedJob { needs, cron_line, .. }) = self.jobs.remove(&id) else {
+            return has_finding;
+        };
         if let Some(line) = cron_line {
             self.cron_lines.remove(&(line, id));
         }
@@ -89,6 +92,15 @@ impl NeedIndex {
             return false;
         }
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return true };
+        if !spec.source_file.is_empty() {
+            // Its node reports all else.
+            if !job.facts.disabled
+                && let Some(trap) = traps::of_command(&spec)
+            {
+                self.add_finding(job, ProblemCause::JobInvalid, &trap.to_string());
+            }
+            return true;
+        }
         if job.facts.disabled {
             let needs = Needs { tags: spec.tags, subjects: Vec::new(), expects_cron: false };
             let needs = self.join_group(job.id, needs);
@@ -98,12 +110,13 @@ impl NeedIndex {
         if let Some(trap) = traps::lasting(&spec).first() {
             // The message is a part of the stored ID, so another one would end an open alert.
             let (cause, message) = match traps::missing_shell(&spec) {
-                Some(_) => (ProblemCause::ShellMissing, trap.to_string().replace("bash", "true")),
+                Some(_) => {
+                    let message = trap.to_string().replace(BASH, "true").replace("bash", "true");
+                    (ProblemCause::ShellMissing, message)
+                }
                 None => (ProblemCause::JobInvalid, trap.to_string()),
             };
-            let subject = ProblemSubject::Job(spec.name.clone());
-            let finding = Finding::new(cause, subject, &message);
-            self.of_definitions.insert(job.id, Finding { job: spec.name.clone(), ..finding });
+            self.add_finding(job, cause, &message);
         }
         let mut subjects = Vec::new();
         let mut cron_line = None;
@@ -125,6 +138,11 @@ impl NeedIndex {
         let moved_line = spec.metadata.get(LINE_KEY).map(|it| moved_line(job.name.as_bytes(), it));
         self.jobs.insert(job.id, IndexedJob { needs, cron_line, moved_line });
         true
+    }
+
+    fn add_finding(&mut self, job: &Job, cause: ProblemCause, message: &str) {
+        let finding = Finding::new(cause, ProblemSubject::Job(job.name.to_string()), message);
+        self.of_definitions.insert(job.id, Finding { job: job.name.to_string(), ..finding });
     }
 
     fn join_group(&mut self, id: JobId, needs: Needs) -> Rc<Needs> {
@@ -312,13 +330,13 @@ pub(super) fn with_jobs<'a>(
 fn may_have_problem(job: &Job) -> bool {
     let mut spec = SpecReader::new(&job.spec);
     let shell = spec.shell();
-    let needs_bash = !shell.is_default() && shell.get() == Shell::Bash;
+    let needs_bash = !shell.is_default() && shell.get().path() == Some(BASH);
     let has_needs = !spec.run_as_user().is_default()
         || !spec.secrets().is_default()
         || !spec.unit().is_default()
         || !spec.lock().is_default()
         || !spec.tags().is_default();
     let may_have_count = spec.run_on().json().first().is_some_and(u8::is_ascii_digit);
-    (needs_bash || has_needs || may_have_count || traps::may_have_lasting(&job.spec))
-        && spec.source_file().is_default()
+    ((needs_bash || has_needs || may_have_count) && spec.source_file().is_default())
+        || traps::may_have_lasting(&job.spec)
 }

@@ -1,8 +1,27 @@
 //! A command does what it does at a prompt, or is refused with advice that works.
 
-use serde_json::json;
+use std::fs;
+
+use serde_json::{Value, json};
 
 use super::{manual, plain, run, write};
+use crate::common::commands::{command, wait_for_text};
+use crate::common::{Agent, isolated, program};
+
+/// Whether the command line with these `words` succeeds, and what it prints as errors.
+fn client(agent: &Agent, words: &[&str]) -> (bool, String) {
+    let mut client = isolated(program());
+    client.args(words).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    let ended = client.output().expect("it runs");
+    let said = String::from_utf8_lossy(&ended.stderr);
+    (ended.status.success(), Vec::from_iter(said.split_whitespace()).join(" "))
+}
+
+/// Stores `job` as an earlier version would have.
+fn restore(agent: &Agent, mut job: Value) {
+    job["created_at"] = "2020-01-01T00:00:00Z".into();
+    agent.post("/v1/restore", json!([job])).expect(200);
+}
 
 #[test]
 fn what_a_command_sends_to_dev_null_is_discarded_without_a_shell() {
@@ -33,4 +52,48 @@ fn what_a_command_sends_to_dev_null_is_discarded_without_a_shell() {
     assert_eq!(run(&agent, "a")["output"], "c\n");
     agent.post("/v1/jobs", manual(&agent, json!({"command": "missing &>/dev/null"}))).expect(201);
     assert!(run(&agent, "a")["reason"].to_string().contains("there is no program"));
+}
+
+#[test]
+fn a_reader_that_has_had_enough_changes_no_branch_and_fails_no_run() {
+    let agent = plain().start();
+    let dump = "cat missing 2>/dev/null | gzip >/dev/null";
+    for (name, script, state, output) in [
+        ("or", "seq 999999 | grep -q 1 || echo act", "succeeded", ""),
+        ("if", "if seq 999999|grep -q 1; then echo found; fi", "succeeded", "found\n"),
+        ("yes", "yes | sh -c 'read a; echo $a'", "succeeded", "y\n"),
+        ("set", "a=$(seq 999999 | sort -n | head -1) && echo $a", "succeeded", "1\n"),
+        ("both", &format!("{{ yes || true; }} | head -1 && {dump}"), "failed", "y\n"),
+    ] {
+        let (is_added, said) = client(&agent, &["add", name, "@manually", "--", script]);
+        assert!(is_added && !said.contains("shell = bash"), "{script}: {said}");
+        let ended = run(&agent, name);
+        assert_eq!((&ended["state"], &ended["output"]), (&state.into(), &output.into()), "{name}");
+    }
+    let both = format!("yes | head -1 && {dump}");
+    let (is_added, said) = client(&agent, &["add", "a", "@manually", "--", &both]);
+    assert!(!is_added && said.contains("|| true; } |"), "{said}");
+}
+
+#[test]
+fn a_pipe_that_pipefail_would_fail_is_refused_unless_it_is_stored() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("a.conf");
+    let agent = plain().flag("--jobs-dir", &dir.path().to_string_lossy()).start();
+    let job = manual(&agent, json!({"command": "yes | head -1", "shell": "bash"}));
+    assert!(agent.post("/v1/jobs", job.clone()).expect(400).text().contains("shell = /bin/bash"));
+    write(&file, "[b]\nschedule = @manually\nshell = bash\ncommand = yes | head -1\n");
+    for words in ["reload --data-dir DIR", &format!("job check {}", file.display())] {
+        let (code, said) = command(&agent, words);
+        assert!(code == Some(1) && said.contains("a.conf:3: shell: "), "{words}: {said}");
+    }
+    fs::remove_file(&file).expect("it is ours");
+    assert_eq!(command(&agent, "reload --data-dir DIR").0, Some(0));
+
+    restore(&agent, job.clone());
+    wait_for_text(&agent, "status -o json", "shell = /bin/bash");
+    agent.post("/v1/jobs", job).expect(201);
+    write(&file, &command(&agent, "job export a").1);
+    assert_eq!(command(&agent, &format!("job apply -f {}", file.display())).0, Some(0));
+    agent.patch("/v1/jobs/a", json!({"command": "yes | head -2"})).expect(400);
 }

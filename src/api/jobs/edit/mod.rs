@@ -168,7 +168,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     check_count(view, stored)?;
     job.run_on_origin = Some(run_on_origin);
     let checked = job
-        .check_traps()
+        .check_traps(stored.map(|it| &*it.spec))
         .and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)))
         .and_then(|()| job.choose_hosts(&|name| definition::stored_hosts(view, name)));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;

@@ -272,7 +272,8 @@ fn define(
         draft.use_safe_name();
         let job = source.define(draft, context).map_err(invalid)?;
         if !source.is_crontab() {
-            job.check_traps().map_err(invalid)?;
+            let stored = view.state.job_named(&job.spec().name);
+            job.check_traps(stored.map(|it| &*it.spec)).map_err(invalid)?;
         }
         if canonical::schema(job.canonical()) > view.state.schema() {
             let why =

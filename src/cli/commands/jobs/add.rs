@@ -8,6 +8,7 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
+use bellwether_job::script::bash_for;
 use bellwether_job::shell_words::shell_word;
 
 use crate::client::ApiRequest;
@@ -42,7 +43,9 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     let mut keys = Map::new();
     keys.insert("name".into(), line.arg(0).into());
     keys.insert("schedule".into(), line.arg(1).into());
-    keys.insert("command".into(), command(line.args.get(2..).unwrap_or_default()).into());
+    let words = line.args.get(2..).unwrap_or_default();
+    let command = command(words);
+    keys.insert("command".into(), command.as_str().into());
     for (option, value) in &line.options {
         let Some(key) = option.job_key else { continue };
         if key == "processors"
@@ -65,7 +68,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         file::add(&mut keys, &key, value.to_owned())?;
     }
     check_schedule(line)?;
-    check_operators(line.args.get(2..).unwrap_or_default())?;
+    check_operators(words)?;
     let has_command = line.args.len() > 2;
     if let Some(url) = line.option("url") {
         if has_command {
@@ -83,7 +86,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         return Ok(keys.into());
     }
     if has_command {
-        keys.entry("shell").or_insert("bash".into());
+        keys.entry("shell").or_insert(bash_for(&command).into());
     } else if keys.get("executor").is_none_or(|executor| executor == "shell") {
         return Err("COMMAND is missing; give it after --, or give --url or --unit".into());
     }

@@ -180,6 +180,7 @@ impl<'a> Checker<'a> {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
         checked.errors.extend(checked.traps);
+        checked.errors.extend(checked.command_traps);
         checked.errors.stable_sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }

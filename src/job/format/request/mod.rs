@@ -31,7 +31,7 @@ use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
-use crate::script::about_script;
+use crate::script::{about_script, bash_for};
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::valid::ValidJob;
 use crate::warnings::limited;
@@ -255,6 +255,7 @@ impl Draft {
         job.awaits_parent_hosts =
             is_default && job.spec.depends_on_parent_hosts(context.default_run_on);
         job.traps = traps;
+        job.command_trap = traps::of_command(&job.spec);
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
@@ -314,7 +315,8 @@ fn about_command(spec: &Spec) -> Vec<String> {
     if spec.shell != Shell::Bash
         && let Some(shell) = spec.shell.path()
     {
-        for warning in about_script(&spec.command, shell, ["shell = bash", "set shell = bash"]) {
+        let to_use_bash = format!("shell = {}", bash_for(&spec.command));
+        for warning in about_script(&spec.command, shell, [&to_use_bash, "set shell = bash"]) {
             warnings.push(format!("command: {warning}"));
         }
     }

@@ -1,20 +1,47 @@
-//! Warnings about a command that a shell reads, and that can succeed although its work has failed.
+//! Finds what would go wrong in a command that a shell reads.
 //!
-//! They are given when a job is checked or stored, and do not last: the author may know better.
+//! The warnings are about a command that can succeed although its work has failed. They are given
+//! when a job is checked or stored, and do not last: the author may know better.
 
+mod pipes;
+mod syntax;
+
+use super::error::DefinitionError;
+use super::fields::process::{BASH, BASH_WORD};
 use super::shell_words::{CommandWords, command_words};
+use pipes::{Pipes, SOURCES, STORES};
+use syntax::Script;
 
-/// Programs that store or pass on whatever they get, and so succeed after any failure. `mail` is
-/// not among them, because somebody reads that.
-const SINKS: [&str; 16] = [
-    "aws", "bzip2", "gpg", "gzip", "logger", "lz4", "lzop", "openssl", "pbzip2", "pigz", "rclone",
-    "split", "tee", "ts", "xz", "zstd",
-];
-/// Programs that only produce the input of a pipe, and do not fail.
-const SOURCES: [&str; 4] = ["date", "echo", "printf", "yes"];
+/// Programs that log whatever they get, and so succeed after any failure. `mail` is not among them,
+/// because somebody reads that.
+const LOGS: [&str; 3] = ["logger", "tee", "ts"];
 const OPERATORS: [&str; 3] = ["&&", "||", "|"];
 /// The words that may precede a program.
 const KEYWORDS: [&str; 7] = ["!", "{", "(", "if", "then", "else", "do"];
+
+/// The value of `shell` with which bash should run `script`: the path if `pipefail` can only harm.
+pub fn bash_for(script: &str) -> &'static str {
+    let pipes = Pipes::of(&Script::read(script));
+    if pipes.is_cut && !pipes.needs_pipefail { BASH } else { BASH_WORD }
+}
+
+/// Why `script` would go wrong with `shell = bash`. The error is about that key if another value
+/// mends it; the dashboard then chooses that value.
+pub(super) fn cut_pipe(script: &str) -> Option<DefinitionError> {
+    let pipes = Pipes::of(&Script::read(script));
+    if !pipes.is_cut {
+        return None;
+    }
+    let why = "with pipefail, a pipe fails when its reader has had enough, as with yes, head or \
+               grep -q";
+    Some(if pipes.needs_pipefail {
+        let remedy =
+            "another pipe needs that option, so write this one as in { ls || true; } | head";
+        DefinitionError::new("command", format!("{why}; {remedy}"))
+    } else {
+        DefinitionError::new("shell", format!("{why}; set shell = {BASH}, which leaves that out"))
+    })
+}
 
 /// The warnings about `script`, which the program at `shell` reads. `to_use_bash` is the line that
 /// would choose bash instead, and `to_fail_pipe` what would let a pipe fail.
@@ -29,7 +56,11 @@ pub fn about_script(
     let may_be_dash = matches!(shell, "sh" | "dash");
     let commands = commands_of(&words);
     let reads_status = script.contains("pipefail") || script.contains("PIPESTATUS");
-    if (may_be_dash || shell == "bash") && !reads_status && hides_failure(&commands) {
+    if (may_be_dash || shell == "bash")
+        && !reads_status
+        && hides_failure(&commands)
+        && bash_for(script) == BASH_WORD
+    {
         warnings.push(format!(
             "only the last command of a pipe gives the exit code, so a failure before the | counts \
              as a success; {to_fail_pipe}"
@@ -107,7 +138,8 @@ fn commands_of(words: &CommandWords) -> Vec<SimpleCommand<'_>> {
 
 fn hides_failure(commands: &[SimpleCommand<'_>]) -> bool {
     commands.array_windows().any(|[source, sink]| {
-        sink.is_piped && SINKS.contains(&sink.program()) && !SOURCES.contains(&source.program())
+        let is_sink = STORES.contains(&sink.program()) || LOGS.contains(&sink.program());
+        sink.is_piped && is_sink && !SOURCES.contains(&source.program())
     })
 }
 
@@ -125,6 +157,7 @@ mod tests {
             ("bash", "a | tee b; exit ${PIPESTATUS[0]}", ""),
             ("sh", "dump 2>&1 | mail -s dump root", ""),
             ("sh", "echo done | logger", ""),
+            ("bash", "ps | head | logger", ""),
             ("sh", "find /a | xargs rm", ""),
             ("sh", "ssh a 'dump | gzip' # a | gzip", ""),
             ("sh", "dump || gzip a", ""),
