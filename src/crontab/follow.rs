@@ -1,6 +1,7 @@
 //! What keeps the job of a line from doing more than cron would, and from failing when all is well.
 
 use bellwether_job::guard;
+use bellwether_job::script::POSIX_SHELLS;
 use bellwether_scheduler::problems::CATCHUP_VARIABLE;
 
 use super::types::ImportedJob;
@@ -8,8 +9,6 @@ use super::variables::Keys;
 
 /// Cron catches nothing up. This covers a restart or a failover, and no more.
 const START_DEADLINE: &str = "5m";
-/// The shells whose syntax is that of POSIX.
-const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"];
 
 impl ImportedJob {
     /// Gives the job cron's rule for late lines, unless its crontab has chosen one, and lets a

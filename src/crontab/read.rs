@@ -7,16 +7,17 @@ use std::borrow::Cow;
 
 use serde_json::Map;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
 use bellwether_cron::{Zone, Zones, check_zone_name};
 use bellwether_job::format::file;
 use bellwether_job::guard;
 use bellwether_job::node_files::{NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES};
-use bellwether_job::script::about_script;
+use bellwether_job::script::{about_script, cut_word};
 use bellwether_job::spec::NOTE_MAX_BYTES;
 use bellwether_job::warnings::about_redirections;
-use bellwether_job::{Context, Draft, Mode, RunOn};
+use bellwether_job::{Context, Draft, Mode, RunOn, ValidJob};
 use bellwether_scheduler::problems::CATCHUP_VARIABLE;
 
 use super::command::CronCommand;
@@ -402,6 +403,7 @@ impl<'a> CrontabReader<'a> {
         }
         let shell = job.get("env.SHELL").unwrap_or(STANDARD_SHELL);
         remarks.extend(about_redirections(&command.script, shell).into_iter().map(str::to_owned));
+        remarks.extend(cut_word(&command.script, shell).map(str::to_owned));
         let to_fail_pipe = if shell.ends_with("/bash") {
             "begin with \"set -o pipefail;\""
         } else {
@@ -456,6 +458,20 @@ impl<'a> CrontabReader<'a> {
     }
 }
 
+/// Leaves out the jobs that `job apply` would refuse as new ones, and with them their whole file.
+pub fn leave_out_traps(crontab: &mut Crontab) {
+    for job in std::mem::take(&mut crontab.jobs) {
+        match check(&job).map(|valid| valid.check_traps(None)) {
+            Ok(Err(trap)) => {
+                crontab.remarks.retain(|remark| remark.line != job.line);
+                crontab.leave_out(job.line, &trap.detail);
+            }
+            Ok(Ok(())) | Err(_) => crontab.jobs.push(job),
+        }
+    }
+    crontab.remarks.stable_sort_by_key(|remark| remark.line);
+}
+
 /// Why an entry without a syntax error does not run as it is meant.
 fn why_not_run(raw: &RawLine<'_>, entry: &CronEntry<'_>) -> Option<String> {
     if !raw.has_end {
@@ -479,7 +495,7 @@ impl Zones for AnyZone {
 }
 
 /// Checks `job` as an agent does, which would refuse a whole file for one invalid job.
-fn check(job: &ImportedJob) -> Result<(), String> {
+fn check(job: &ImportedJob) -> Result<ValidJob, String> {
     let mut keys = Map::from_iter([("name".to_owned(), job.name.as_str().into())]);
     for (key, value) in &job.keys {
         file::add(&mut keys, key, value.clone())?;
@@ -489,7 +505,7 @@ fn check(job: &ImportedJob) -> Result<(), String> {
     let context =
         Context { zones: &AnyZone, default_zone, default_run_on, now: Second(0), nodes: 1 };
     let checked = Draft::of(keys).finish(None, Mode::Replace, None, &context);
-    checked.map(drop).map_err(|error| error.to_string())
+    checked.map_err(|error| error.to_string())
 }
 
 /// A service that runs the command of `job` at boot, see systemd.service(5).

@@ -29,6 +29,32 @@ pub struct CommandWords {
     end: usize,
 }
 
+/// A word of a command that means something else to a shell.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShellSyntax<'a> {
+    /// Its position among the words, from 0.
+    pub at: usize,
+    /// The word without its quotes.
+    pub word: &'a str,
+    /// What a shell would find in it.
+    pub kind: SyntaxKind,
+}
+
+/// What a shell finds in a word.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SyntaxKind {
+    /// A list, a pipe, a redirection or a further line.
+    Operator,
+    /// A pattern for the names of files.
+    Pattern,
+    /// A variable, a command or `~`, which it replaces.
+    Expansion,
+    /// The beginning of a comment.
+    Comment,
+    /// An assignment, or a command of its own.
+    BuiltIn,
+}
+
 /// Splits `command` into the words that the program gets and the redirections that it does not get.
 ///
 /// # Errors
@@ -109,15 +135,18 @@ impl CommandWords {
         self.words.iter().any(|word| word.redirects_like_bash)
     }
 
-    /// The first word of the program that means something else to a shell, and its position. Signs
-    /// that are meant for the program do not count, such as those in a URL.
-    pub fn shell_syntax(&self) -> Option<(usize, &str)> {
-        let first = self.words.first()?;
-        if first.has_syntax() || is_assignment(first) || SHELL_COMMANDS.contains(&&*first.text) {
-            return Some((0, &first.text));
+    /// The words of the program that mean something else to a shell. Signs that are meant for the
+    /// program do not count, such as those in a URL.
+    pub fn shell_syntax(&self) -> Vec<ShellSyntax<'_>> {
+        let mut found = Vec::new();
+        let Some(first) = self.words.first() else { return found };
+        let mut kind = first.syntax();
+        if is_assignment(first) || SHELL_COMMANDS.contains(&&*first.text) {
+            kind = kind.or(Some(SyntaxKind::BuiltIn));
         }
+        found.extend(kind.map(|kind| ShellSyntax { at: 0, word: &first.text, kind }));
         if self.is_remote() {
-            return None;
+            return found;
         }
         let mut has_shell = false;
         let mut is_in_exec_of_find = false;
@@ -134,15 +163,20 @@ impl CommandWords {
                 || PATTERN_OPTIONS.contains(&before)
                 || PATTERN_PROGRAMS.contains(&file_name(&first.text));
             let ends_exec = is_in_exec_of_find && word.text == ";";
-            if (word.has_operator && !ends_exec)
-                || (word.has_expansion && !is_script)
-                || (word.has_pattern && !is_pattern)
-                || (word.begins_line && !is_option)
-            {
-                return Some((at + 1, &word.text));
-            }
+            let kind = if (word.has_operator && !ends_exec) || (word.begins_line && !is_option) {
+                SyntaxKind::Operator
+            } else if word.has_pattern && !is_pattern {
+                SyntaxKind::Pattern
+            } else if word.has_expansion && !is_script {
+                SyntaxKind::Expansion
+            } else if word.begins_comment {
+                SyntaxKind::Comment
+            } else {
+                continue;
+            };
+            found.push(ShellSyntax { at: at + 1, word: &word.text, kind });
         }
-        None
+        found
     }
 
     /// Whether the program gives its arguments to a shell on another host.
@@ -219,8 +253,9 @@ struct CommandWord {
     text: String,
     /// Whether no part of the word is quoted.
     is_plain: bool,
-    /// Whether it has a sign of a list, a pipe, a redirection or a comment outside of quotes.
+    /// Whether it has a sign of a list, a pipe or a redirection outside of quotes.
     has_operator: bool,
+    begins_comment: bool,
     /// Whether a shell would replace a variable, a command or `~` in it.
     has_expansion: bool,
     /// Whether it has a `*` outside of quotes, or is a path with another pattern.
@@ -231,8 +266,14 @@ struct CommandWord {
 }
 
 impl CommandWord {
-    fn has_syntax(&self) -> bool {
-        self.has_operator || self.has_expansion || self.has_pattern
+    fn syntax(&self) -> Option<SyntaxKind> {
+        let kinds = [
+            (self.has_operator, SyntaxKind::Operator),
+            (self.has_pattern, SyntaxKind::Pattern),
+            (self.has_expansion, SyntaxKind::Expansion),
+            (self.begins_comment, SyntaxKind::Comment),
+        ];
+        kinds.into_iter().find_map(|(has, kind)| has.then_some(kind))
     }
 
     /// Adds a `part` that stands outside of quotes.
@@ -240,8 +281,8 @@ impl CommandWord {
         let is_first = self.is_plain && self.text.is_empty();
         // A single `&` within a word belongs to a URL.
         let has_ampersand = part.starts_with('&') || part.ends_with('&') || part.contains("&&");
-        self.has_operator |=
-            part.contains(['|', '<', '>', ';']) || has_ampersand || (is_first && part == "#");
+        self.has_operator |= part.contains(['|', '<', '>', ';']) || has_ampersand;
+        self.begins_comment |= is_first && part.starts_with('#');
         self.has_expansion |= is_expanded(part) || (is_first && part.starts_with('~'));
         let has_choice = part.contains(['?', '[']) || (part.contains('{') && part.contains(','));
         self.has_pattern |= part.contains('*') || (is_first && part.starts_with('/') && has_choice);
@@ -429,6 +470,7 @@ impl<'a> WordSplitter<'a> {
             text: String::new(),
             is_plain: true,
             has_operator: false,
+            begins_comment: false,
             has_expansion: false,
             has_pattern: false,
             begins_line,

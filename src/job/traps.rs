@@ -17,8 +17,8 @@ use super::fields::config::{CALLBACK_KEYS, REQUEST_KEYS};
 use super::fields::part_names::shown_part;
 use super::fields::process::{Executor, Shell};
 use super::fields::recipient::CRONTAB_KEY;
-use super::script::{bash_for, cut_pipe};
-use super::shell_words::command_words;
+use super::script::{bash_for, cut_pipe, cut_word};
+use super::shell_words::{ShellSyntax, SyntaxKind, command_words};
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, Spec};
 use super::warnings::{same_meaning, unexpanded};
@@ -28,7 +28,8 @@ use crate::{NotificationKind, NotificationRule};
 pub(super) fn of(spec: &Spec, names_shell: bool, now: Second) -> Vec<DefinitionError> {
     let mut traps = of_values(spec);
     if !names_shell && traps.iter().all(|trap| trap.field.as_deref() != Some("command")) {
-        traps.extend(unread_syntax(spec));
+        // 0.8.0 has stored comments such as `#old`.
+        traps.extend(unread_syntax(spec, |it| it.kind != SyntaxKind::Comment || it.word == "#"));
     }
     if spec.parent_job.is_empty() {
         traps.extend(excluded_time(spec, now));
@@ -45,10 +46,29 @@ pub fn lasting(spec: &Spec) -> Vec<DefinitionError> {
 
 /// The lasting trap in the way that the shell of `spec` reads its command.
 pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
-    if spec.executor != Executor::Shell || spec.shell != Shell::Bash {
+    if spec.executor != Executor::Shell {
         return None;
     }
-    cut_pipe(&spec.command)
+    let shell = spec.shell.path()?;
+    if spec.shell == Shell::Bash
+        && let Some(trap) = cut_pipe(&spec.command)
+    {
+        return Some(trap);
+    }
+    // Cron has run it in the same way, and the reader of crontabs has its own warnings.
+    let is_in_cron_dir = !spec.source_file.is_empty() && !spec.source_file.ends_with(".conf");
+    if is_in_cron_dir || spec.metadata.contains_key(CRONTAB_KEY) {
+        return None;
+    }
+    cut_word(&spec.command, shell).map(|why| DefinitionError::new("command", why))
+}
+
+/// Why the command of `spec` is refused if it is new or changed.
+pub(super) fn of_new_command(spec: &Spec, names_shell: bool) -> Option<DefinitionError> {
+    if names_shell || spec.shell != Shell::None {
+        return of_command(spec);
+    }
+    unread_syntax(spec, |_| true)
 }
 
 fn of_values(spec: &Spec) -> Vec<DefinitionError> {
@@ -87,7 +107,11 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
         b"\"bash\"" => b"|\\",
         _ => b"\\",
     };
+    let is_cut = |[before, sign, after]: &[u8; 3]| {
+        *sign == b'&' && !b" &>".contains(before) && !b" &>".contains(after)
+    };
     has_any(command, signs)
+        || command.array_windows().any(is_cut)
         || CompactObject(spec.executor_config().json()).pairs().any(is_unknown)
         || has_any(spec.env().json(), b"$~ ")
         || !(spec.keep().is_default() || spec.notify().is_default())
@@ -116,15 +140,19 @@ pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
 
 /// Whether `command` is refused unless its job has the key `shell`.
 pub(super) fn needs_shell_key(command: &str) -> bool {
-    command_words(command).is_ok_and(|words| words.shell_syntax().is_some())
+    command_words(command).is_ok_and(|words| !words.shell_syntax().is_empty())
 }
 
-fn unread_syntax(spec: &Spec) -> Option<DefinitionError> {
+/// The first word that `counts`, of those which only a shell would understand.
+fn unread_syntax(
+    spec: &Spec,
+    counts: impl Fn(&ShellSyntax<'_>) -> bool,
+) -> Option<DefinitionError> {
     if spec.executor != Executor::Shell || spec.shell != Shell::None {
         return None;
     }
     let words = command_words(&spec.command).ok()?;
-    let (at, word) = words.shell_syntax()?;
+    let ShellSyntax { at, word, .. } = words.shell_syntax().into_iter().find(counts)?;
     // The errors of a file go to the log, and a word may be a password.
     let is_operator = !word.contains(char::is_alphanumeric);
     let word = if is_operator { quoted(word) } else { format!("its word {}", at + 1) };
@@ -337,11 +365,12 @@ mod tests {
             ("a&&b", [true, false]),
             ("sleep 5 &", [true, false]),
             ("backup # at night", [true, false]),
+            ("rm -rf /srv/old #old cache", [true, false]),
             ("LANG=C sort x", [true, false]),
             ("cd /tmp", [true, false]),
             ("backup > /dev/null 2>&1", [false, false]),
             ("curl http://a/?b=*&c=~d#e", [false, false]),
-            ("echo 'a; b' \"c | d\" e\\;f {} (x) g~ h$ #i", [false, false]),
+            ("echo 'a; b' \"c | d\" e\\;f {} (x) g~ h$ i#j '#k'", [false, false]),
             ("find /a -name *.log -exec rm {} ;", [false, false]),
             ("rsync --exclude=*.tmp --include *.sql a b", [false, false]),
             ("bash -lc \"echo $HOME\"", [false, false]),
@@ -352,7 +381,8 @@ mod tests {
             let found = [json!({"command": command}), json!({"command": command, "shell": false})]
                 .map(|keys| trap(keys, None, Mode::Replace).starts_with("command: no shell"));
             assert_eq!(found, wanted, "{command}");
-            assert_eq!(trap(json!({"command": command, "shell": "bash"}), None, Mode::Replace), "");
+            let with_bash = trap(json!({"command": command, "shell": "bash"}), None, Mode::Replace);
+            assert_eq!(with_bash.is_empty(), !command.contains("&c="), "{command}: {with_bash}");
         }
     }
 
@@ -373,6 +403,8 @@ mod tests {
             (call("expectbody"), "executor_config.expectbody: would have no effect; write expectB"),
             (call("header"), "write headers"),
             (call("project"), ""),
+            (json!({"command": "curl a?b&c", "shell": true}), "command: the shell cuts a word"),
+            (json!({"command": "print(a&1)", "shell": "/bin/python3"}), ""),
             (json!({"command": "a | head"}), "add shell = /bin/bash"),
             (json!({"command": "a | head", "shell": "bash"}), "shell: with pipefail"),
             (json!({"command": "a | head; b | c", "shell": "bash"}), "command: with pipefail"),
@@ -420,6 +452,8 @@ mod tests {
             ("a && b", json!({"command": "a && b"}), Mode::Replace, true),
             ("a && b", json!({"command": "a && c"}), Mode::Merge, true),
             ("rm a", json!({"command": "rm *"}), Mode::Merge, true),
+            ("post #ops", json!({"command": "post #ops"}), Mode::Replace, false),
+            ("post #ops", json!({"command": "post #dev"}), Mode::Replace, true),
             ("a && b", json!({"disable": true}), Mode::Merge, true),
         ] {
             let schedule = "@daily".into();

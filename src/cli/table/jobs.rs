@@ -707,7 +707,7 @@ moved lines, these jobs catch up after an outage, except below BELLWETHER_CATCHU
 Each line is read as cron reads it, and what cron does not run is left out. For example, Debian's
 cron ignores a whole file that has a syntax error or lacks the last newline. In a file that may be
 from another host, an unknown user is only a warning. @reboot becomes a systemd service in a
-comment.
+comment. A line that job apply would refuse is left out, such as one whose URL the shell cuts at &.
 
 A job runs as the user in its line, or as the user after whom a file in /var/spool/cron is named.
 Otherwise, if /etc/bellwether/launcher.conf exists, it runs as the owner of FILE, or for standard

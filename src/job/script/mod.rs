@@ -12,6 +12,8 @@ use super::shell_words::{CommandWords, command_words};
 use pipes::{Pipes, SOURCES, STORES};
 use syntax::Script;
 
+/// The shells whose syntax is that of `sh`.
+pub const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"];
 /// Programs that log whatever they get, and so succeed after any failure. `mail` is not among them,
 /// because somebody reads that.
 const LOGS: [&str; 3] = ["logger", "tee", "ts"];
@@ -41,6 +43,18 @@ pub(super) fn cut_pipe(script: &str) -> Option<DefinitionError> {
     } else {
         DefinitionError::new("shell", format!("{why}; set shell = {BASH}, which leaves that out"))
     })
+}
+
+/// Why the program at `shell` would run only a part of a word in `script`.
+pub fn cut_word(script: &str, shell: &str) -> Option<&'static str> {
+    let shell = shell.rsplit('/').next().unwrap_or(shell);
+    if !POSIX_SHELLS.contains(&shell) || !Script::read(script).has_cut_word {
+        return None;
+    }
+    Some(
+        "the shell cuts a word at &, and puts what is before it in the background; put the word in \
+         quotes, or write a blank after & if that is meant",
+    )
 }
 
 /// The warnings about `script`, which the program at `shell` reads. `to_use_bash` is the line that

@@ -23,6 +23,8 @@ const KEYWORDS: [&str; 5] = ["!", "do", "elif", "else", "then"];
 /// The commands of a script.
 pub(super) struct Script {
     pub(super) list: Vec<Pipeline>,
+    /// Whether a single `&` stands between two words without a blank, as in a URL.
+    pub(super) has_cut_word: bool,
 }
 
 /// One command, or several that `|` joins.
@@ -49,7 +51,7 @@ impl Script {
     pub(super) fn read(text: &str) -> Self {
         let mut reader = ScriptReader { rest: text, ..ScriptReader::default() };
         let list = reader.list("");
-        Self { list }
+        Self { list, has_cut_word: reader.has_cut_word }
     }
 }
 
@@ -57,6 +59,7 @@ impl Script {
 struct ScriptReader<'a> {
     rest: &'a str,
     depth: usize,
+    has_cut_word: bool,
     /// The words that end the here-documents which begin after this line.
     document_ends: Vec<String>,
 }
@@ -140,6 +143,9 @@ impl ScriptReader<'_> {
             } else {
                 let word = self.word(&mut command);
                 command.words.push(word);
+                let goes_on =
+                    |rest: &str| rest.starts_with(|c| !SEPARATORS.contains(c) && c != '}');
+                self.has_cut_word |= self.rest.strip_prefix('&').is_some_and(goes_on);
             }
         }
     }
@@ -179,6 +185,7 @@ impl ScriptReader<'_> {
                     let rest = self.skip_to("`");
                     let mut inner = ScriptReader { rest, depth: self.depth, ..Self::default() };
                     command.substitutions.push(inner.list(""));
+                    self.has_cut_word |= inner.has_cut_word;
                 }
                 '$' if self.take("((") => self.skip_nested('(', ')', 2),
                 '$' if self.take("(") => command.substitutions.push(self.list(")")),
@@ -253,6 +260,21 @@ mod tests {
     use bellwether_base::rng::Rng;
 
     use super::*;
+
+    #[test]
+    fn an_ampersand_within_a_word_cuts_it() {
+        for (script, wanted) in [
+            ("curl http://a/?b=1&c=2", true),
+            ("a=$(wget \"http://a/?b=$B\"&c=2)", true),
+            ("if a; then echo `curl a?b&c`; fi", true),
+            ("curl 'http://a/?b&c' \"d&e\" f\\&g # h&i", false),
+            ("a&&b 2>&1 c&>d; e& f &g; (h&)", false),
+            ("echo $((a&1)) ${b/&/c}; ((a&1)); [[ a =~ b&c ]]", false),
+            ("curl -d @- <<E\na=1&b=2\nE", false),
+        ] {
+            assert_eq!(Script::read(script).has_cut_word, wanted, "{script}");
+        }
+    }
 
     #[test]
     fn any_text_is_read_to_its_end() {

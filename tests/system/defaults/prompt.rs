@@ -97,3 +97,25 @@ fn a_pipe_that_pipefail_would_fail_is_refused_unless_it_is_stored() {
     assert_eq!(command(&agent, &format!("job apply -f {}", file.display())).0, Some(0));
     agent.patch("/v1/jobs/a", json!({"command": "yes | head -2"})).expect(400);
 }
+
+#[test]
+fn a_comment_a_cut_url_and_a_quoted_pattern_are_refused() {
+    let agent = plain().start();
+    let job = manual(&agent, json!({"command": "rm -rf old #old cache"}));
+    assert!(agent.post("/v1/jobs", job).expect(400).text().contains("#old"));
+    for (at, (words, wanted)) in [
+        (&["--", "echo http://a/cron?site=1&key=2"][..], "put the word in quotes"),
+        (&["--", "echo 'http://a/cron?site=1&key=2'"], ""),
+        (&["--", "rm", "-f", "/srv/tmp/*.tmp"], "as one word"),
+        (&["--", "touch", "dump-$(date +%F)"], "as one word"),
+        (&["--shell", "false", "--", "echo", "a*"], ""),
+        (&["--", "find", "/srv", "-name", "*.tmp"], ""),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let name = format!("job{at}");
+        let (is_added, said) = client(&agent, &[&["add", &name, "@manually"], words].concat());
+        assert!(is_added == wanted.is_empty() && said.contains(wanted), "{words:?}: {said}");
+    }
+}

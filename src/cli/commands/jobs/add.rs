@@ -9,7 +9,7 @@ use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
 use bellwether_job::script::bash_for;
-use bellwether_job::shell_words::shell_word;
+use bellwether_job::shell_words::{SyntaxKind, command_words, shell_word};
 
 use crate::client::ApiRequest;
 use crate::client::failure::Failure;
@@ -17,6 +17,10 @@ use crate::command::{CommandLine, Kind};
 use crate::commands::common::changes::next_run;
 use crate::commands::common::states::user_of;
 use crate::context::CliContext;
+
+/// The programs for whose arguments `*` and `$` are usual.
+const WITH_OWN_SYNTAX: [&str; 9] =
+    ["awk", "egrep", "flock", "gawk", "grep", "jq", "perl", "php", "sed"];
 
 pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
@@ -69,6 +73,9 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     }
     check_schedule(line)?;
     check_operators(words)?;
+    if !line.option("shell").is_some_and(|shell| shell.eq_ignore_ascii_case("false")) {
+        check_expansions(words)?;
+    }
     let has_command = line.args.len() > 2;
     if let Some(url) = line.option("url") {
         if has_command {
@@ -132,6 +139,41 @@ fn check_operators(words: &[String]) -> Result<(), String> {
     Ok(())
 }
 
+/// Refuses one of several words that a shell is meant to expand. [`command`] would quote it.
+fn check_expansions(words: &[String]) -> Result<(), String> {
+    let has_own_syntax =
+        |word: &String| word.rsplit('/').next().is_some_and(|it| WITH_OWN_SYNTAX.contains(&it));
+    if words.len() < 2 || words.iter().any(has_own_syntax) {
+        return Ok(());
+    }
+    let script = Vec::from_iter(words.iter().map(|word| left_to_shell(word))).join(" ");
+    let Ok(read) = command_words(&script) else { return Ok(()) };
+    for syntax in read.shell_syntax() {
+        if matches!(syntax.kind, SyntaxKind::Pattern | SyntaxKind::Expansion) {
+            return Err(format!(
+                "{} would not be expanded; give the whole COMMAND as one word, in quotes, or add \
+                 --shell false if that is meant",
+                quoted(syntax.word)
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// `word` with only the quotes that keep it one word. `$1` and `$lt` are left to the program.
+fn left_to_shell(word: &str) -> String {
+    let mut escaped = String::new();
+    for (at, c) in word.char_indices() {
+        let begins_variable = |c: char| c.is_ascii_uppercase() || "({".contains(c);
+        if "\"\\".contains(c) || (c == '$' && !word[at + 1..].starts_with(begins_variable)) {
+            escaped.push('\\');
+        }
+        escaped.push(c);
+    }
+    let is_one = !word.is_empty() && !word.contains(|c: char| " \t\r\n'|&;<>".contains(c));
+    if is_one { escaped } else { format!("\"{escaped}\"") }
+}
+
 /// The words after `--` as one shell command. A single word is the command as it stands.
 fn command(words: &[String]) -> String {
     match words {
@@ -171,6 +213,26 @@ mod tests {
         ] {
             let words = Vec::from_iter(command.split(' ').map(str::to_owned));
             assert_eq!(check_operators(&words).is_err(), is_refused, "{command}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_or_a_variable_is_not_one_of_several_words() {
+        for (words, is_refused) in [
+            (&["rm", "-f", "/srv/*.tmp"][..], true),
+            (&["touch", "dump-$(date +%F)"], true),
+            (&["tar", "-czf", "a.tgz", "$HOME"], true),
+            (&["ls", "~/a"], true),
+            (&["rm -f /srv/*.tmp"], false),
+            (&["find", "/srv", "-name", "*.tmp", "-delete"], false),
+            (&["psql", "-c", "select * from a where b = $1; -- it's \"\\"], false),
+            (&["mongosh", "--eval", "db.a.find({b:{$lt:1}})", ""], false),
+            (&["sh", "-c", "rm $HOME/*"], false),
+            (&["/bin/awk", "{print $NF}"], false),
+            (&["ssh", "db1", "rm", "/srv/*"], false),
+        ] {
+            let words = Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
+            assert_eq!(check_expansions(&words).is_err(), is_refused, "{words:?}");
         }
     }
 

@@ -255,7 +255,7 @@ impl Draft {
         job.awaits_parent_hosts =
             is_default && job.spec.depends_on_parent_hosts(context.default_run_on);
         job.traps = traps;
-        job.command_trap = traps::of_command(&job.spec);
+        job.command_trap = traps::of_new_command(&job.spec, names_shell);
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
