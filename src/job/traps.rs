@@ -7,6 +7,7 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::text::{nearest, quoted, shown_name};
 use bellwether_base::time::Second;
 use bellwether_cron::{civil, one_off_time};
@@ -17,17 +18,60 @@ use super::fields::config::{CALLBACK_KEYS, REQUEST_KEYS};
 use super::fields::part_names::shown_part;
 use super::fields::process::{Executor, Shell};
 use super::fields::recipient::CRONTAB_KEY;
-use super::script::{bash_for, cut_pipe, cut_word};
-use super::shell_words::{ShellSyntax, SyntaxKind, command_words};
+use super::mask::command::masked;
+use super::script::{bash_for, cut_pipe, cut_word, program_of};
+use super::shell_words::{ShellSyntax, SyntaxKind, command_words, split};
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, Spec};
 use super::warnings::{same_meaning, unexpanded};
 use crate::{NotificationKind, NotificationRule};
 
-/// The traps in `spec` at `now`. `names_shell` says whether its author has given the key `shell`.
-pub(super) fn of(spec: &Spec, names_shell: bool, now: Second) -> Vec<DefinitionError> {
+/// Programs that take a pattern for the name of one file.
+const WITHOUT_PATTERNS: [&str; 27] = [
+    "bzip2",
+    "cat",
+    "chgrp",
+    "chmod",
+    "chown",
+    "cp",
+    "du",
+    "gunzip",
+    "gzip",
+    "head",
+    "ln",
+    "ls",
+    "md5sum",
+    "mkdir",
+    "mv",
+    "rm",
+    "rmdir",
+    "sha256sum",
+    "shred",
+    "stat",
+    "tail",
+    "touch",
+    "truncate",
+    "unlink",
+    "wc",
+    "xz",
+    "zstd",
+];
+
+/// What a request says about the shell of its command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ShellKey {
+    Given,
+    Missing,
+    /// It is missing in the form of Dkron, where that means no shell.
+    Implied,
+}
+
+/// The traps in `spec` at `now`.
+pub(super) fn of(spec: &Spec, shell: ShellKey, now: Second) -> Vec<DefinitionError> {
     let mut traps = of_values(spec);
-    if !names_shell && traps.iter().all(|trap| trap.field.as_deref() != Some("command")) {
+    if shell == ShellKey::Missing
+        && traps.iter().all(|trap| trap.field.as_deref() != Some("command"))
+    {
         // 0.8.0 has stored comments such as `#old`.
         traps.extend(unread_syntax(spec, |it| it.kind != SyntaxKind::Comment || it.word == "#"));
     }
@@ -64,11 +108,19 @@ pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
 }
 
 /// Why the command of `spec` is refused if it is new or changed.
-pub(super) fn of_new_command(spec: &Spec, names_shell: bool) -> Option<DefinitionError> {
-    if names_shell || spec.shell != Shell::None {
-        return of_command(spec);
-    }
-    unread_syntax(spec, |_| true)
+pub(super) fn of_new_command(spec: &Spec, shell: ShellKey) -> Option<DefinitionError> {
+    let unread = match shell {
+        ShellKey::Given => None,
+        ShellKey::Missing => unread_syntax(spec, |_| true),
+        ShellKey::Implied => {
+            let argv = spec.argv().unwrap_or_default();
+            let needs_names = WITHOUT_PATTERNS.contains(&program_of(&argv).0);
+            unread_syntax(spec, |it| {
+                it.kind == SyntaxKind::Operator || (it.kind == SyntaxKind::Pattern && needs_names)
+            })
+        }
+    };
+    unread.or_else(|| of_command(spec))
 }
 
 fn of_values(spec: &Spec) -> Vec<DefinitionError> {
@@ -144,7 +196,7 @@ pub(super) fn needs_shell_key(command: &str) -> bool {
 }
 
 /// The first word that `counts`, of those which only a shell would understand.
-fn unread_syntax(
+pub(super) fn unread_syntax(
     spec: &Spec,
     counts: impl Fn(&ShellSyntax<'_>) -> bool,
 ) -> Option<DefinitionError> {
@@ -153,14 +205,39 @@ fn unread_syntax(
     }
     let words = command_words(&spec.command).ok()?;
     let ShellSyntax { at, word, .. } = words.shell_syntax().into_iter().find(counts)?;
-    // The errors of a file go to the log, and a word may be a password.
-    let is_operator = !word.contains(char::is_alphanumeric);
-    let word = if is_operator { quoted(word) } else { format!("its word {}", at + 1) };
+    let is_masked = split(&masked(&spec.command))
+        .ok()
+        .is_none_or(|shown| shown.get(at).is_none_or(|shown| shown != word));
+    // The errors of a file go to the log.
+    let word = if is_masked || may_be_secret(word) {
+        format!("its word {}", at + 1)
+    } else {
+        quoted(word)
+    };
+    let bash = bash_for(&spec.command);
     let why = format!(
-        "no shell reads it, so the program would get {word} as it stands; add shell = bash, or \
-         put it in single quotes if that is meant"
+        "no shell reads it, so the program gets {word} as it stands; add shell = {bash}, or shell \
+         = false if that is meant"
     );
     Some(DefinitionError::new("command", why))
+}
+
+/// Whether `word` is not clearly a sign, a path, a pattern, a variable or a piece of a script.
+fn may_be_secret(word: &str) -> bool {
+    let lower = word.to_lowercase();
+    let mut parts = word.split(|c: char| !c.is_alphanumeric());
+    let is_random = |part: &str| {
+        part.len() > 4 && part.contains(char::is_numeric) && part.contains(char::is_alphabetic)
+    };
+    let has_form =
+        ["/", " ", ".*", "*.", "-*", "_*", "$(", "${", "({"].iter().any(|sign| word.contains(sign))
+            || !word.contains(char::is_alphanumeric)
+            || SHELL_COMMANDS.contains(&word)
+            || word.strip_prefix('#').is_some_and(|rest| rest.chars().all(char::is_lowercase))
+            || word.strip_prefix('$').is_some_and(|rest| !rest.contains(char::is_lowercase));
+    !has_form
+        || parts.any(is_random)
+        || ["identified", "key", "pass", "secret", "token"].iter().any(|it| lower.contains(it))
 }
 
 fn carriage_returns(spec: &Spec) -> Option<DefinitionError> {
@@ -383,6 +460,42 @@ mod tests {
             assert_eq!(found, wanted, "{command}");
             let with_bash = trap(json!({"command": command, "shell": "bash"}), None, Mode::Replace);
             assert_eq!(with_bash.is_empty(), !command.contains("&c="), "{command}: {with_bash}");
+        }
+    }
+
+    #[test]
+    fn the_form_of_dkron_needs_the_key_only_where_it_cannot_work() {
+        for (command, is_refused) in [
+            ("java -cp /opt/lib/* Job", false),
+            ("mongosh --eval \"db.a.find({b:{$lt:1}})\"", false),
+            ("psql -c \"DO $$ BEGIN a; END $$\"", false),
+            ("pg_dump -t public.* #1", false),
+            ("rm -f '*'", false),
+            ("rm -f /a/*.tmp", true),
+            ("sudo -u ann /bin/cp a* b", true),
+            ("a|b", true),
+            ("a && b", true),
+            ("a > b", true),
+            ("a &", true),
+        ] {
+            let keys = json!({"command": null, "executor_config": {"command": command}});
+            assert_eq!(!trap(keys, None, Mode::Replace).is_empty(), is_refused, "{command}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_quotes_a_word_unless_it_may_be_secret() {
+        for (command, wanted) in [
+            ("java -cp /opt/lib/* Job", "\"/opt/lib/*\""),
+            ("pg_dump -t public.*", "\"public.*\""),
+            ("ls $HOME", "\"$HOME\""),
+            ("login ann hunter$two", "its word 3"),
+            ("login ann Xy7Qz9/a*", "its word 3"),
+            ("mysql -pa/b$c", "its word 2"),
+            ("psql -c \"alter user a password 'b$c'\"", "its word 3"),
+        ] {
+            let found = trap(json!({"command": command}), None, Mode::Replace);
+            assert!(found.contains(wanted) && found.contains("shell = false"), "{found}");
         }
     }
 

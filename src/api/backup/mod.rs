@@ -648,6 +648,9 @@ impl Restore {
         let own = context(view);
         let stays_disabled = self.plan.keep_suspension(view, &mut object);
         let mut draft = Draft::of(object);
+        if !self.plan.is_written() {
+            draft.imply_shell();
+        }
         let name = draft.name(None)?.to_owned();
         editor.prepare(view, (&name, Mode::Replace), &mut draft)?;
         let mut default_run_on = RunOn::All;

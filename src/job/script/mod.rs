@@ -9,6 +9,7 @@ mod syntax;
 use super::error::DefinitionError;
 use super::fields::process::{BASH, BASH_WORD};
 use super::shell_words::{CommandWords, command_words};
+pub(super) use pipes::program_of;
 use pipes::{Pipes, SOURCES, STORES};
 use syntax::Script;
 

@@ -88,7 +88,7 @@ impl Pipes {
 }
 
 /// The name of the program that `words` run in the end, and its arguments.
-pub(super) fn program_of(mut words: &[String]) -> (&str, &[String]) {
+pub(crate) fn program_of(mut words: &[String]) -> (&str, &[String]) {
     let mut is_wrapped = false;
     while let [word, rest @ ..] = words {
         let name = word.rsplit('/').next().unwrap_or(word);

@@ -119,3 +119,27 @@ fn a_comment_a_cut_url_and_a_quoted_pattern_are_refused() {
         assert!(is_added == wanted.is_empty() && said.contains(wanted), "{words:?}: {said}");
     }
 }
+
+#[test]
+fn a_command_in_the_form_of_dkron_gets_its_words_as_they_stand() {
+    let agent = plain().start();
+    let job = |command: &str| {
+        manual(&agent, json!({"executor": "shell", "executor_config": {"command": command}}))
+    };
+    for (command, output) in
+        [("echo -cp /etc/*", "-cp /etc/*\n"), ("echo \"{t:{$lt:1}}\"", "{t:{$lt:1}}\n")]
+    {
+        for (path, body, status) in
+            [("/v1/jobs", job(command), 201), ("/v1/restore", json!([job(command)]), 200)]
+        {
+            agent.post(path, body).expect(status);
+            assert_eq!(run(&agent, "a")["output"], output);
+            agent.delete("/v1/jobs/a", "").expect(200);
+        }
+    }
+    for command in ["rm -f old/*", "dump | gzip", "dump|gzip", "dump > a.sql"] {
+        agent.post("/v1/jobs", job(command)).expect(400);
+    }
+    agent.post("/v1/restore", json!([job("rm -f old/*")])).expect(200);
+    agent.post("/v1/jobs", job("rm -f old/*")).expect(201);
+}

@@ -32,7 +32,9 @@ use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
 use crate::script::{about_script, bash_for};
+use crate::shell_words::{SyntaxKind, command_words};
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
+use crate::traps::ShellKey;
 use crate::valid::ValidJob;
 use crate::warnings::limited;
 use crate::{dkron, spread, traps, warnings};
@@ -146,6 +148,18 @@ impl Draft {
         }
     }
 
+    /// Gives a command in the form of Dkron `shell = false`, as it has there, unless it has a list,
+    /// a pipe or a redirection.
+    pub fn imply_shell(&mut self) {
+        if shell_key(&self.object) == ShellKey::Implied
+            && let Some(Value::String(command)) = config_value(&self.object, "command")
+            && let Ok(words) = command_words(command)
+            && words.shell_syntax().iter().all(|it| it.kind != SyntaxKind::Operator)
+        {
+            self.object.insert("shell".into(), false.into());
+        }
+    }
+
     /// Replaces each NUL in the note by a space, and returns a warning if there was one. Version
     /// 0.1.0 stored such notes, so its backups may have them.
     pub fn repair_note(&mut self) -> Option<String> {
@@ -206,7 +220,7 @@ impl Draft {
         };
         let run_on_given = object.get("run_on").is_some_and(|value| !is_unset(value));
         let has_run_on = object.contains_key("run_on");
-        let names_shell = names_shell(&object);
+        let shell_key = shell_key(&object);
         let mut warnings = processors::warnings(&object);
         let mut traps = Vec::new();
         let base = (stored.unwrap_or(&NEW_JOB), is_copy);
@@ -231,7 +245,7 @@ impl Draft {
         let schedule = expression.as_ref().map(|(expression, _)| &expression.schedule);
         warnings.extend(check_starts(&spec, schedule, context.now)?);
         check_command(&spec, &object)?;
-        warnings.extend(about_command(&spec));
+        warnings.extend(about_command(&spec, shell_key));
         warnings.extend(warnings::about_request(&spec, &object));
         warnings.extend(warnings::about_values(&spec, context.nodes));
         check_times(&spec)?;
@@ -249,13 +263,13 @@ impl Draft {
         }
         let is_edit = mode == Mode::Merge || is_copy || spec.disabled;
         let edited = if is_edit { stored } else { None };
-        traps.extend(new_traps(&spec, edited, names_shell, context.now));
+        traps.extend(new_traps(&spec, edited, shell_key, context.now));
         traps.extend(traps::misspelt_keys(&object));
         let mut job = ValidJob::new(spec, stored)?;
         job.awaits_parent_hosts =
             is_default && job.spec.depends_on_parent_hosts(context.default_run_on);
         job.traps = traps;
-        job.command_trap = traps::of_new_command(&job.spec, names_shell);
+        job.command_trap = traps::of_new_command(&job.spec, shell_key);
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
@@ -279,11 +293,24 @@ fn set_default_run_on(spec: &mut Spec, is_new: bool, context: &Context<'_>) -> O
     warnings::about_nodes(spec.run_on, context.nodes)
 }
 
-/// Whether a request has a value for `shell`, under either of its keys.
-fn names_shell(object: &Map<String, Value>) -> bool {
-    let config = object.get("executor_config").and_then(Value::as_object);
-    let mut entries = object.iter().chain(config.into_iter().flatten());
-    entries.any(|(key, value)| key.eq_ignore_ascii_case("shell") && !is_unset(value))
+/// What a request says about `shell`, under either of its keys.
+fn shell_key(object: &Map<String, Value>) -> ShellKey {
+    if value_of(object, "shell").or(config_value(object, "shell")).is_some() {
+        ShellKey::Given
+    } else if value_of(object, "command").is_none() && config_value(object, "command").is_some() {
+        ShellKey::Implied
+    } else {
+        ShellKey::Missing
+    }
+}
+
+fn config_value<'o>(object: &'o Map<String, Value>, key: &str) -> Option<&'o Value> {
+    value_of(object.get("executor_config")?.as_object()?, key)
+}
+
+fn value_of<'o>(object: &'o Map<String, Value>, key: &str) -> Option<&'o Value> {
+    let mut entries = object.iter();
+    Some(entries.find(|(name, value)| name.eq_ignore_ascii_case(key) && !is_unset(value))?.1)
 }
 
 /// The traps of `spec`, without those that it leaves in the job `edited`: a client may disable that
@@ -291,14 +318,14 @@ fn names_shell(object: &Map<String, Value>) -> bool {
 fn new_traps(
     spec: &Spec,
     edited: Option<&Spec>,
-    names_shell: bool,
+    shell_key: ShellKey,
     now: Second,
 ) -> Vec<DefinitionError> {
-    let mut found = traps::of(spec, names_shell, now);
+    let mut found = traps::of(spec, shell_key, now);
     if let Some(stored) = edited
         && !found.is_empty()
     {
-        let mut known = traps::of(stored, false, now);
+        let mut known = traps::of(stored, ShellKey::Missing, now);
         if stored.command != spec.command {
             known.retain(|trap| trap.field.as_deref() != Some("command"));
         }
@@ -307,11 +334,14 @@ fn new_traps(
     found
 }
 
-fn about_command(spec: &Spec) -> Vec<String> {
+fn about_command(spec: &Spec, shell_key: ShellKey) -> Vec<String> {
     if spec.executor != Executor::Shell {
         return Vec::new();
     }
     let mut warnings = warnings::about_command(&spec.command, &spec.shell);
+    if shell_key == ShellKey::Implied {
+        warnings.extend(traps::unread_syntax(spec, |_| true).map(|it| it.to_string()));
+    }
     if spec.shell != Shell::Bash
         && let Some(shell) = spec.shell.path()
     {
