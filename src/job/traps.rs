@@ -57,6 +57,14 @@ const WITHOUT_PATTERNS: [&str; 27] = [
     "zstd",
 ];
 
+/// Interpreters for which `-c` does not mean that a script follows.
+const WITHOUT_SCRIPT_OPTION: [&str; 12] = [
+    "Rscript", "awk", "bun", "deno", "gawk", "lua", "node", "nodejs", "perl", "php", "ruby",
+    "tclsh",
+];
+const FOR_OTHER_INTERPRETER: &str =
+    "remove shell, name the interpreter in command, and give it the script as a file or in payload";
+
 /// What a request says about the shell of its command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ShellKey {
@@ -104,6 +112,10 @@ pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
     if is_in_cron_dir || spec.metadata.contains_key(CRONTAB_KEY) {
         return None;
     }
+    if !takes_script(shell) {
+        let why = format!("this program runs no script after -c; {FOR_OTHER_INTERPRETER}");
+        return Some(DefinitionError::new("shell", why));
+    }
     cut_word(&spec.command, shell).map(|why| DefinitionError::new("command", why))
 }
 
@@ -132,7 +144,7 @@ fn of_values(spec: &Spec) -> Vec<DefinitionError> {
     traps.extend(unreached_rule(spec));
     // A line that was moved from a crontab has had the same variables there.
     if !spec.metadata.contains_key(CRONTAB_KEY) {
-        traps.extend(misread_variables(spec));
+        traps.extend(blank_in_variable(spec));
     }
     if spec.parent_job.is_empty() {
         traps.extend(schedule_of_aws(&spec.schedule));
@@ -157,6 +169,7 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
     let signs: &[u8] = match shell.json() {
         _ if shell.is_default() => b"<>&|;\\",
         b"\"bash\"" => b"|\\",
+        [b'"', ..] if !shell.json().ends_with(b"/bash\"") => return true,
         _ => b"\\",
     };
     let is_cut = |[before, sign, after]: &[u8; 3]| {
@@ -165,7 +178,7 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
     has_any(command, signs)
         || command.array_windows().any(is_cut)
         || CompactObject(spec.executor_config().json()).pairs().any(is_unknown)
-        || has_any(spec.env().json(), b"$~ ")
+        || has_any(spec.env().json(), b" ")
         || !(spec.keep().is_default() || spec.notify().is_default())
 }
 
@@ -269,28 +282,57 @@ fn unread_interpreter(spec: &Spec) -> Option<DefinitionError> {
     if is_same && !words.any(|option| option.starts_with('-') && option.contains('e')) {
         return None;
     }
-    let why = "its line #! is only a comment; write set -e in its place, or name the interpreter \
-               in shell";
-    Some(DefinitionError::new("command", why))
+    let remedy = if takes_script(program) {
+        "write set -e in its place, or name the interpreter in shell"
+    } else {
+        FOR_OTHER_INTERPRETER
+    };
+    Some(DefinitionError::new("command", format!("its line #! is only a comment; {remedy}")))
 }
 
-/// The variables whose name has a blank, or whose path only a shell would complete.
-fn misread_variables(spec: &Spec) -> Vec<DefinitionError> {
-    let mut traps = Vec::new();
+/// Whether the program at `path` may run the script after `-c`.
+fn takes_script(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    !WITHOUT_SCRIPT_OPTION.contains(&name.trim_end_matches(|c: char| c.is_numeric() || c == '.'))
+}
+
+fn blank_in_variable(spec: &Spec) -> Option<DefinitionError> {
+    let has_blank = spec.env.keys().any(|name| name.contains(char::is_whitespace));
+    has_blank.then(|| DefinitionError::new("env", "the name of a variable has a blank; remove it"))
+}
+
+/// Refuses a new value of a variable that only a shell would complete. This is for requests with
+/// one job. A job file has a way to say that such a value is meant, so its reader decides.
+///
+/// # Errors
+/// The first such variable that the `stored` job does not have.
+pub fn check_paths(spec: &Spec, stored: Option<&Spec>) -> Result<(), DefinitionError> {
     for (name, value) in &spec.env {
-        if name.contains(char::is_whitespace) {
-            traps
-                .push(DefinitionError::new("env", "the name of a variable has a blank; remove it"));
-        }
-        let is_path = !value.contains(char::is_whitespace)
-            && value.contains('/')
-            && value.split(':').any(|part| part.starts_with(['$', '~']));
-        if is_path && let Some(why) = unexpanded(value, spec) {
+        if stored.is_none_or(|stored| stored.env.get(name) != Some(value))
+            && let Some(why) = unexpanded_path(value, spec)
+        {
             let name = shown_name(shown_part("env", name, value));
-            traps.push(DefinitionError::new(format!("env.{name}"), why));
+            let why = format!("{why}; if it is meant, begin the command with env 'NAME=VALUE'");
+            return Err(DefinitionError::new(format!("env.{name}"), why));
         }
     }
-    traps
+    Ok(())
+}
+
+/// Why the path in the `value` of a variable of `spec` would stay incomplete.
+pub(super) fn unexpanded_path(value: &str, spec: &Spec) -> Option<String> {
+    // A line that was moved from a crontab has had the same variables there.
+    if !may_be_unexpanded_path(value) || spec.metadata.contains_key(CRONTAB_KEY) {
+        return None;
+    }
+    unexpanded(value, spec)
+}
+
+/// Whether any job could have an [`unexpanded_path`] in this `value`.
+pub(super) fn may_be_unexpanded_path(value: &str) -> bool {
+    !value.contains(char::is_whitespace)
+        && value.contains('/')
+        && value.split(':').any(|part| part.starts_with(['$', '~']))
 }
 
 /// A rule that waits for more failures than the history keeps.
@@ -313,7 +355,7 @@ pub(super) fn misspelt_keys(unknown: &Map<String, Value>) -> Vec<DefinitionError
         // Tools put texts of their own beside a job, such as a `description`.
         let synonym = same_meaning(key).filter(|own| !matches!(*own, "note" | "metadata"));
         let keys = ALL_FIELDS.iter().map(|field| field.key);
-        if let Some(meant) = nearest(key, keys).or(synonym) {
+        if let Some(meant) = synonym.or(nearest(key, keys)) {
             let why = format!("is not a key of a job; write {meant}");
             traps.push(DefinitionError::new(shown_name(key), why));
         }
@@ -412,8 +454,9 @@ mod tests {
         let draft = Draft::parse(job.to_string().as_bytes()).unwrap();
         let job = draft.finish(stored, mode, None, &context()).unwrap();
         assert!(lasting(job.spec()).is_empty() || may_have_lasting(job.canonical()), "{keys}");
-        let stored = stored.map(Spec::to_bytes);
-        job.check_traps(stored.as_deref()).err().map(|it| it.to_string()).unwrap_or_default()
+        let checked = job.check_traps(stored.map(Spec::to_bytes).as_deref());
+        let checked = checked.and_then(|()| check_paths(job.spec(), stored));
+        checked.err().map(|it| it.to_string()).unwrap_or_default()
     }
 
     #[test]
@@ -511,6 +554,10 @@ mod tests {
         for (keys, wanted) in [
             (json!({"disable": true}), "disable: is not a key of a job; write disabled"),
             (json!({"enabled": false}), "write disabled"),
+            (json!({"paused": true}), "write disabled"),
+            (json!({"node": "db1"}), "write tags.node"),
+            (json!({"command": "#!/usr/bin/env node\na", "shell": true}), "in payload"),
+            (json!({"command": "a", "shell": "/usr/bin/php8.2"}), "shell: this program runs no"),
             (json!({"user": "ann"}), "write run_as_user"),
             (json!({"description": "a", "color": 1, "_tags": 1, "timout": null}), ""),
             (call("expectbody"), "executor_config.expectbody: would have no effect; write expectB"),

@@ -31,8 +31,8 @@ pub const WARNING_MAX_CHARS: usize = 400;
 pub const NEVER_FIRES: &str = "schedule: it never fires from now on";
 
 /// What other schedulers call a key, in lower case and without signs, and the key of a job.
-const OTHER_KEYS: [(&[&str], &str); 13] = [
-    (&["active", "enabled", "suspend"], "disabled"),
+const OTHER_KEYS: [(&[&str], &str); 14] = [
+    (&["active", "enable", "enabled", "pause", "paused", "suspend", "suspended"], "disabled"),
     (&["args", "cmd", "exec", "run", "script"], "command"),
     (&["concurrencypolicy", "overlap"], "concurrency"),
     (&["credentials", "loadcredential"], "secrets"),
@@ -43,6 +43,7 @@ const OTHER_KEYS: [(&[&str], &str); 13] = [
     (&["labels"], "metadata"),
     (&["flock", "mutex", "pool", "semaphore"], "lock"),
     (&["maxretries", "retry"], "retries"),
+    (&["node", "nodes"], "tags.node"),
     (&["tz"], "timezone"),
     (&["user", "username"], "run_as_user"),
 ];

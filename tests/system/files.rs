@@ -247,9 +247,9 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         (&restore(r#""command":"true >x""#), "shell_missing", "a: command: no shell", "a", delete),
         (&restore(r#""command":"true | a""#), "shell_missing", "so only its first", "a", delete),
         (
-            &restore(r#""command":"true","env":{"PATH":"/a:$PATH"}"#),
+            &restore(r#""command":"curl a?b&c","shell":true"#),
             "job_invalid",
-            "a: env.PATH: \"$PATH\" is not expanded",
+            "a: command: the shell cuts a word",
             "a",
             delete,
         ),

@@ -6,6 +6,7 @@
 //! whole line can be a comment, after `#`. A key with a dot, such as `tags.role`, is a part of an
 //! object, which can also be written as JSON.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use serde::Deserialize;
@@ -23,7 +24,7 @@ use super::shown::ShownJob;
 use crate::dkron::is_default_zone;
 use crate::fields::part_names::shown_part;
 use crate::fields::value::{MASK, is_plain_key};
-use crate::traps::needs_shell_key;
+use crate::traps::{may_be_unexpanded_path, needs_shell_key, unexpanded_path};
 use crate::warnings::same_meaning;
 use crate::{ALL_FIELDS, Context, Draft, JobField, Mode, RunTotals, Spec, render};
 
@@ -73,6 +74,24 @@ impl FileJob {
         let place =
             exact.or_else(|| self.places.iter().find(|(known, _)| key(known) == key(&field)));
         place.map_or(self.line, |(_, line)| *line)
+    }
+
+    /// Notes if the variable `key`, which has a plain value in the line `number`, is a path that
+    /// only a shell would complete. That depends on the other entries.
+    fn examine_path(&mut self, key: &str, number: usize) {
+        let mut spec = Spec::default();
+        for field in ["env", "metadata", "secrets"].into_iter().filter_map(JobField::named) {
+            if let Some(value) = self.keys.get(field.key) {
+                let _ = (field.read)(&mut spec, field.key, value);
+            }
+        }
+        if let Some(value) = key.strip_prefix("env.").and_then(|name| spec.env.get(name))
+            && let Some(why) = unexpanded_path(value, &spec)
+        {
+            let key = shown_key(key);
+            self.traps
+                .push((number, format!("{key}: {why}; if it is meant, write it after <<END")));
+        }
     }
 
     /// Notes what is suspicious about the entry that begins with `line`, which has this `number`.
@@ -155,6 +174,8 @@ pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
     }
 }
 
+/// Most variables of a file that are examined as paths. Each takes the time of all in its job.
+const PATHS_MAX: usize = 1_000;
 const NO_NAME: &str = "a job begins with its name, as in [backup]";
 const QUOTES: &str = "the quotes would be part of the value; remove them, or write it after <<END";
 const COMMENT: &str = "the # and the rest would be part of the value; give a comment a line of its \
@@ -177,10 +198,12 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
     };
     let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
     let mut lines = content.split(line_end).zip(1..);
+    let mut paths = Vec::new();
     while let Some((line, number)) = lines.next() {
         if mistakes.len() >= ERRORS_MAX || jobs.len() > jobs_max {
             break;
         }
+        let line = &*with_small_key(line);
         let trimmed = line.trim();
         if trimmed.is_empty() || trimmed.starts_with('#') {
             continue;
@@ -197,18 +220,39 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
                 job.examine_entry(line, number, &value);
                 add(&mut job.keys, key, value)?;
                 job.places.push((key.to_owned(), number));
+                if let Ok((_, EntryValue::Plain(value))) = split(line)
+                    && may_be_unexpanded(key, value)
+                    && paths.len() < PATHS_MAX
+                {
+                    paths.push((jobs.len() - 1, key.to_owned(), number));
+                }
                 Ok(())
             }),
         };
         mistakes.extend(added.err().map(|what| (number, what)));
     }
+    for (at, key, number) in paths {
+        jobs[at].examine_path(&key, number);
+    }
     jobs
 }
 
+/// `line` with the key of a job at its beginning in small letters.
+fn with_small_key(line: &str) -> Cow<'_, str> {
+    let entry = line.trim_start();
+    let rest = entry.trim_start_matches(|c: char| c.is_ascii_alphabetic() || c == '_');
+    let given = &entry[..entry.len() - rest.len()];
+    let mut keys = ALL_FIELDS.iter().map(|field| field.key).chain([ZONE]);
+    match keys.find(|key| key.eq_ignore_ascii_case(given)) {
+        Some(key) if key != given => format!("{key}{rest}").into(),
+        Some(_) | None => line.into(),
+    }
+}
+
 /// The key and the value of the entry that begins with `line`. `rest` has the lines after it.
-fn entry_at<'a>(
+fn entry_at<'a, 'r>(
     line: &'a str,
-    rest: &mut impl Iterator<Item = (&'a str, usize)>,
+    rest: &mut impl Iterator<Item = (&'r str, usize)>,
 ) -> Result<(&'a str, String), String> {
     let (key, end) = match split(line)? {
         (key, EntryValue::Plain(value)) => return Ok((key, value.to_owned())),
@@ -252,7 +296,34 @@ fn has_comment(key: &str, value: &str) -> bool {
         Some(rest) => !is_list && rest.starts_with(char::is_alphabetic),
         None => false,
     };
-    value.split_whitespace().skip(1).any(begins_comment) && !is_free_text(key)
+    let unquoted = without_quoted(value);
+    unquoted.split_whitespace().skip(1).any(begins_comment) && !is_free_text(key)
+}
+
+/// `value` with empty quotes, so that a string of JSON or an argument hides its signs.
+fn without_quoted(value: &str) -> String {
+    let mut unquoted = String::new();
+    let mut rest = value;
+    while let Some(c) = rest.chars().next() {
+        let is_apostrophe = unquoted.ends_with(char::is_alphanumeric);
+        unquoted.push(c);
+        rest = &rest[c.len_utf8()..];
+        if c == '"' || (c == '\'' && !is_apostrophe) {
+            let mut is_escaped = false;
+            let end = rest.find(|inner| {
+                let is_end = inner == c && !is_escaped;
+                is_escaped = inner == '\\' && !is_escaped;
+                is_end
+            });
+            let Some(end) = end else { return unquoted + rest };
+            rest = &rest[end + 1..];
+        }
+    }
+    unquoted
+}
+
+fn may_be_unexpanded(key: &str, value: &str) -> bool {
+    key.starts_with("env.") && may_be_unexpanded_path(value)
 }
 
 /// The word with which `line` would end a block without its blanks, or with which it begins one.
@@ -379,8 +450,7 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = JobField::named(own) else {
-        let similar = nearest(own, ALL_FIELDS.iter().map(|field| field.key));
-        let similar = similar.or_else(|| same_meaning(own));
+        let similar = same_meaning(own).or(nearest(own, ALL_FIELDS.iter().map(|field| field.key)));
         if similar.is_none() && !is_key_like(own) {
             return Err(without_sign(key));
         }
@@ -605,7 +675,10 @@ fn has_plain_keys(part: &str, value: &Value) -> bool {
 /// Writes one entry.
 pub fn entry(out: &mut String, key: &str, value: &Value) {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let is_misleading = is_quoted(key, &text) || has_comment(key, &text) || has_next_entry(&text);
+    let is_misleading = is_quoted(key, &text)
+        || has_comment(key, &text)
+        || has_next_entry(&text)
+        || may_be_unexpanded(key, &text);
     if text.trim() == text && !text.contains('\n') && !is_misleading {
         let _ = writeln!(out, "{key} = {text}");
         return;
@@ -667,6 +740,17 @@ mod tests {
             ("env.A = 1 # for now", true),
             ("env.A = 1 #temporary", true),
             ("env.A = #ops #dev", false),
+            (r#"executor_config.body = {"text":"a \" #ops"}"#, false),
+            (r#"executor_config.body = {"text":"a"} #ops"#, true),
+            ("notify.command = post --text='done #ops'", false),
+            ("env.A = it's 1 # isn't it", true),
+            ("env.A = 5\" # wide", true),
+            ("ENV.A = \"b\"", true),
+            ("Note = \"b\"", false),
+            ("env.A = ~/b", true),
+            ("env.A = $B/c\nenv.B = /b", true),
+            ("env.A = $2y$10/c", false),
+            ("env.A <<END\n~/b\nEND", false),
             ("env.A = ticket #12", false),
             ("command = '/opt/a b'", false),
             ("note = \"a\"", false),

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{manual, plain, run, write};
@@ -142,4 +143,78 @@ fn a_command_in_the_form_of_dkron_gets_its_words_as_they_stand() {
     }
     agent.post("/v1/restore", json!([job("rm -f old/*")])).expect(200);
     agent.post("/v1/jobs", job("rm -f old/*")).expect(201);
+}
+
+#[test]
+fn job_apply_takes_what_import_and_export_print() {
+    let agent = plain().start();
+    let crontab = agent.home().join("crontab");
+    let file = agent.home().join("jobs.conf");
+    let apply = format!("job apply -f {}", file.display());
+    for path in ["~/bin:/usr/bin:/bin", "$PATH:/usr/bin:/bin"] {
+        let lines = "@yearly printenv PATH\n@yearly curl http://a/?b=1&c=2\n";
+        write(&crontab, &format!("PATH={path}\n{lines}"));
+        let printed = isolated(program()).args(["import", "crontab"]).arg(&crontab).output();
+        let printed = printed.expect("it runs");
+        assert!(String::from_utf8_lossy(&printed.stderr).contains(":3: left out"));
+        write(&file, &String::from_utf8_lossy(&printed.stdout));
+        let (code, said) = command(&agent, &apply);
+        assert_eq!(code, Some(0), "{said}");
+        let name = agent.get("/v1/jobs").json()[0]["name"].as_str().expect("a name").to_owned();
+        assert_eq!(run(&agent, &name)["output"], format!("{path}\n"));
+        assert_eq!(agent.get("/v1/summary").json()["standing_problems"], json!([]));
+        write(&file, &command(&agent, &format!("job export {name}")).1);
+        agent.delete(&format!("/v1/jobs/{name}"), "").expect(200);
+        assert_eq!(command(&agent, &apply).0, Some(0));
+        agent.delete(&format!("/v1/jobs/{name}"), "").expect(200);
+    }
+}
+
+#[test]
+fn the_advice_of_a_refusal_works() {
+    if !has(&[Need::Program("perl")]) {
+        return;
+    }
+    let agent = plain().start();
+    let file = agent.home().join("a.conf");
+    let script = "<<END\n#!/usr/bin/perl\nprint 6 * 7\nEND";
+    for (wrong, advice, right, output) in [
+        (
+            "command = printenv A\nenv.A = ~/b",
+            "after <<END",
+            "command = printenv A\nenv.A <<END\n~/b\nEND",
+            "~/b\n",
+        ),
+        (
+            &format!("shell = bash\ncommand {script}"),
+            "payload",
+            &format!("command = perl\npayload {script}"),
+            "42",
+        ),
+        (
+            "shell = /usr/bin/perl\ncommand = print 1",
+            "payload",
+            "command = perl\npayload = print 1",
+            "1",
+        ),
+        (
+            "Command = cat\npayload = {\"a\":1} #ops",
+            "comment",
+            "COMMAND = cat\npayload = {\"a\":\"b #ops\"}",
+            "{\"a\":\"b #ops\"}",
+        ),
+        ("command = echo a\nnode = db1", "tags.node", "command = echo a", "a\n"),
+    ] {
+        for (keys, wanted) in [(wrong, advice), (right, "")] {
+            write(&file, &format!("[a]\nschedule = @manually\n{keys}\n"));
+            let (is_stored, said) =
+                client(&agent, &["job", "apply", "-f", &file.to_string_lossy()]);
+            assert!(is_stored == wanted.is_empty() && said.contains(wanted), "{keys}: {said}");
+        }
+        assert_eq!(run(&agent, "a")["output"], output);
+    }
+    for (key, advice) in [("node", "write tags.node"), ("paused", "write disabled")] {
+        let refusal = agent.post("/v1/jobs", manual(&agent, json!({"command": "a", key: "true"})));
+        assert!(refusal.expect(400).text().contains(advice), "{key}");
+    }
 }

@@ -23,6 +23,7 @@ use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::value::Texts;
+use bellwether_job::traps::check_paths;
 use bellwether_job::warnings::NEVER_FIRES;
 use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 use bellwether_scheduler::store::{
@@ -169,6 +170,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     job.run_on_origin = Some(run_on_origin);
     let checked = job
         .check_traps(stored.map(|it| &*it.spec))
+        .and_then(|()| check_paths(job.spec(), old.as_ref()))
         .and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)))
         .and_then(|()| job.choose_hosts(&|name| definition::stored_hosts(view, name)));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
