@@ -2,8 +2,7 @@
 //! their author has meant.
 //!
 //! A request or a file with a trap is refused. Released versions have stored such jobs, so these
-//! still load, can be disabled or changed in other keys, and come back from a backup. A trap
-//! [`of_command`] refuses only a command that is new or changed.
+//! still load, can be stored again, disabled or changed in other keys, and come back from a backup.
 
 use serde_json::{Map, Value};
 
@@ -609,7 +608,9 @@ mod tests {
             ("a && b", json!({"command": "a && b", "disabled": true}), Mode::Replace, false),
             ("rm *", json!({"command": "rm *", "disabled": true}), Mode::Replace, false),
             ("a && b", json!({"command": "a && b", "version": 1}), Mode::Replace, false),
-            ("a && b", json!({"command": "a && b"}), Mode::Replace, true),
+            ("a && b", json!({"command": "a && b"}), Mode::Replace, false),
+            ("a && b", json!({"command": "a && c"}), Mode::Replace, true),
+            ("rm *", json!({"command": "rm *"}), Mode::Replace, true),
             ("a && b", json!({"command": "a && c"}), Mode::Merge, true),
             ("rm a", json!({"command": "rm *"}), Mode::Merge, true),
             ("post #ops", json!({"command": "post #ops"}), Mode::Replace, false),

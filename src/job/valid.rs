@@ -10,6 +10,7 @@ use bellwether_base::time::Wall;
 use super::error::DefinitionError;
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, JobField, SPEC_MAX_BYTES, Spec};
+use super::traps::lasting;
 
 /// A valid definition, with the remarks for the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,17 +50,22 @@ impl ValidJob {
     /// `stored` is the canonical form of the job that this one replaces.
     ///
     /// # Errors
-    /// The first of the [`traps`](Self::traps), or the [`command_trap`](Self::command_trap).
+    /// The first trap. If the command is unchanged, those that `status` reports do not count, and
+    /// neither does the [`command_trap`](Self::command_trap).
     pub fn check_traps(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
-        if let Some(trap) = self.traps.first() {
-            return Err(trap.clone());
-        }
-        let Some(trap) = &self.command_trap else { return Ok(()) };
+        let Some(first) = self.traps.first().or(self.command_trap.as_ref()) else { return Ok(()) };
         let Spec { command, shell, executor, .. } = &self.spec;
-        let is_unchanged = stored.and_then(|it| Spec::from_bytes(it).ok()).is_some_and(|stored| {
-            (&stored.command, &stored.shell, &stored.executor) == (command, shell, executor)
-        });
-        if is_unchanged { Ok(()) } else { Err(trap.clone()) }
+        let Some(stored) = stored.and_then(|it| Spec::from_bytes(it).ok()) else {
+            return Err(first.clone());
+        };
+        if (&stored.command, &stored.shell, &stored.executor) != (command, shell, executor) {
+            return Err(first.clone());
+        }
+        let known = lasting(&stored);
+        match self.traps.iter().find(|trap| !known.contains(trap)) {
+            Some(trap) => Err(trap.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Gives the job another `start_deadline`.
