@@ -197,11 +197,6 @@ impl CommandWords {
         discarded_by(&self.words[self.end..])
     }
 
-    /// Whether nothing is left of the output.
-    pub fn discards_output(&self) -> bool {
-        self.discarded() == Discarded { stdout: true, stderr: true }
-    }
-
     /// Whether a shell would connect two of its commands by a pipe.
     pub fn has_pipe(&self) -> bool {
         self.words.iter().any(|word| word.has_operator && word.text.replace("||", "").contains('|'))

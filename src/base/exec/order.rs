@@ -65,6 +65,10 @@ impl Program {
             return Self::Words(words);
         };
         let shell = ["/bin/sh", "-c", script, "sh"].map(str::to_owned);
+        // A node would take a longer order for a damaged message.
+        if shell.len() + words.len() > WORDS_MAX {
+            return Self::Words(words);
+        }
         Self::Words(shell.into_iter().chain(words).collect())
     }
 

@@ -31,7 +31,7 @@ const SIGNING_SECRET: &str = "#signing-secret";
 /// The option with which a redirect is the response.
 const NO_REDIRECTS: &str = "#no-redirects";
 /// The option with which only a redirect to another spelling of the URL is followed.
-const SAME_URL_ONLY: &str = "#same-url-only";
+pub const SAME_URL_ONLY: &str = "#same-url-only";
 /// With that option, one redirect leads to HTTPS, and one changes the final slash.
 const SAME_URL_REDIRECTS_MAX: u32 = 2;
 /// The header that is the same in all attempts of a call.
@@ -250,6 +250,7 @@ impl HttpRequest {
         }
         let keeps_body = match status {
             _ if self.has(SAME_URL_ONLY) => true,
+            // A leader of 0.8.0 has these two options for its webhooks.
             301 => self.has("post301"),
             302 => self.has("post302"),
             _ => status != 303,

@@ -12,8 +12,7 @@ use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
-use bellwether_job::shell_words::command_words;
-use bellwether_job::{NotificationKind, NotificationRule, SpecReader};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::schedule::RecentRuns;
 use bellwether_scheduler::store::{
     EndedRun, Execution, FinalState, Fire, Job, Notification, Reason, RunPosition, RunState, State,
@@ -331,17 +330,6 @@ impl RunEvent {
         before.is_some_and(|it| it.reason == ending.reason && job.silence_at(it.finished).is_none())
     }
 
-    /// Whether the command has run, and ends with `> /dev/null`. Without a shell to do that, the
-    /// history has the output.
-    fn discards_output(&self, state: &State) -> bool {
-        let Some(job) = state.job_or_deleted(self.job) else { return false };
-        let mut spec = SpecReader::new(&job.spec);
-        let command = spec.command().get();
-        spec.shell().is_default()
-            && !self.execution.run.outcome().is_some_and(|it| is_failed_start(&it))
-            && command_words(&command).is_ok_and(|words| words.discards_output())
-    }
-
     /// The notifications that `rules` request, at most one of each kind for each recipient.
     fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
         let Self { job, execution, at, .. } = *self;
@@ -353,8 +341,7 @@ impl RunEvent {
             });
             let has_output = self.has_output
                 && rule.on.contains(&NotificationKind::Output)
-                && !self.repeats_failed_start(state)
-                && !self.discards_output(state);
+                && !self.repeats_failed_start(state);
             // A report has the output anyway.
             let needs_output = has_output && !(rule.each_run && kind.is_some());
             for to in recipients(rule).map(|recipient| recipient.id()) {

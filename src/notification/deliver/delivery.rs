@@ -18,6 +18,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::http::{CURL, CurlOption, REDIRECTIONS_MAX, config, without_body};
 use bellwether_job::fields::recipient::Recipient;
+use bellwether_job::fields::request::SAME_URL_ONLY;
 use bellwether_job::fields::response::STATUS;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::ZERO_TIME;
@@ -40,8 +41,6 @@ use crate::wording::template::{Template, content_type};
 
 /// The program for mails, which every mail server has. It reads the recipients from the mail.
 const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];
-/// The option with which the client follows only the redirects that it follows for an HTTP job.
-const SAME_URL_ONLY: &str = "#same-url-only";
 /// How long a request may take, in seconds.
 const SECONDS_MAX: &str = "20";
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
@@ -304,11 +303,11 @@ pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
 
 /// `command` is from a setting or a definition, and was checked when that was read.
 fn run_command(settings: &NotificationSettings, command: &str, input: String) -> Delivery {
-    let argv = match command_words(command) {
-        Ok(words) => words.into_argv(),
-        Err(_) => vec![command.to_owned()],
+    let program = match command_words(command) {
+        Ok(words) => Program::discarding(words.discarded(), words.into_argv()),
+        Err(_) => Program::of(&[command]),
     };
-    Delivery { program: Program::Words(argv), env: settings.env(), input }
+    Delivery { program, env: settings.env(), input }
 }
 
 fn send(program: &[&str], settings: &NotificationSettings, options: Vec<CurlOption>) -> Delivery {

@@ -8,7 +8,7 @@ use ring::digest::{SHA256, digest};
 
 use bellwether_base::exec::OUTPUT_FILE;
 use bellwether_base::exec::order::{
-    INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES, WORDS_MAX,
+    INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE, REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
@@ -251,19 +251,13 @@ fn invocation(run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
             let program = match spec.shell {
                 Shell::Standard => Program::Shell(spec.command.clone()),
                 Shell::Bash | Shell::At(_) => Program::Words(spec.argv().ok()?),
-                Shell::None => without_shell(spec)?,
+                Shell::None => {
+                    let discarded = command_words(&spec.command).ok()?.discarded();
+                    Program::discarding(discarded, spec.argv().ok()?)
+                }
             };
             Some(Invocation { program, input: spec.payload.clone() })
         }
-    }
-}
-
-fn without_shell(spec: &Spec) -> Option<Program> {
-    let discarded = command_words(&spec.command).ok()?.discarded();
-    match Program::discarding(discarded, spec.argv().ok()?) {
-        // A node would take the order for a damaged message.
-        Program::Words(words) if words.len() > WORDS_MAX => spec.argv().ok().map(Program::Words),
-        program => Some(program),
     }
 }
 

@@ -29,6 +29,18 @@ fn a_rule_for_the_output_adds_to_the_settings_and_gets_none_that_is_discarded() 
 }
 
 #[test]
+fn what_a_notification_command_sends_to_dev_null_is_in_no_reason() {
+    let agent = plain().start();
+    for (redirection, is_shown) in [("", true), ("> /dev/null", false)] {
+        let notify = json!({"command": format!("sh -c 'echo to$0; exit 1' ken {redirection}")});
+        let job = manual(&agent, json!({"command": "true", "notify": notify}));
+        agent.post("/v1/jobs", job).expect(201);
+        let (code, said) = command(&agent, "job notify-test a");
+        assert_eq!((code, said.contains("token")), (Some(1), is_shown), "{said}");
+    }
+}
+
+#[test]
 fn a_webhook_follows_only_the_redirects_that_a_job_follows() {
     if !has(&[Need::Program("curl")]) {
         return;
