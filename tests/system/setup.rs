@@ -113,6 +113,16 @@ impl Host {
         self.agent.wait_until_listening();
     }
 
+    /// The status of `GET path`. There is none while the agent starts anew to join a cluster.
+    fn status_of(&self, path: &str) -> Option<u16> {
+        Some(self.agent.tcp().try_request("GET", path, &[], None).ok()?.status)
+    }
+
+    #[track_caller]
+    fn assert_unready(&self) {
+        assert_ne!(wait_until(DEADLINE, "it responds", || self.status_of("/ready")), 200);
+    }
+
     /// The nodes on which a manual run of `job` has run.
     fn nodes_of(&mut self, job: &str) -> Vec<String> {
         self.run(&format!("run -f {job}"), 0, "");
@@ -185,12 +195,10 @@ fn three_voters(net: &Net) -> [Host; 3] {
 fn a_founder_that_has_lost_its_data_returns_to_its_cluster() {
     let [mut first, second, _third] = three_voters(&Net::draw());
     first.lose_data();
-    assert_ne!(first.agent.get("/ready").status, 200);
+    first.assert_unready();
     // The others call an absent server once a minute, and keep its name for as long.
     wait_until(Duration::from_secs(200), "it has the job again", || {
-        // When it joins, the agent starts anew, and so closes its connections.
-        let reply = first.agent.tcp().try_request("GET", "/v1/jobs/invoices", &[], None).ok()?;
-        (reply.status == 200).then_some(())
+        (first.status_of("/v1/jobs/invoices")? == 200).then_some(())
     });
     first.run(&format!("cluster join {}", second.address), 0, "survives the loss of 1 server");
     first.run("restore jobs.backup", 0, "1 unchanged");
@@ -218,7 +226,7 @@ fn after_the_loss_of_all_servers_any_one_founds_a_new_cluster_on_request() {
         hosts[founder].run(&restore, 0, "1 created");
         assert_eq!(hosts[1 - founder].nodes_of("invoices").len(), 1);
         hosts[founder].lose_data();
-        assert_ne!(hosts[founder].agent.get("/ready").status, 200);
+        hosts[founder].assert_unready();
     }
 }
 
