@@ -21,7 +21,9 @@ heavy="browser::much::ten_pages browser::callbacks::two_thousand"
 # which mostly wait for due times.
 timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_variables
     processes::callers::a_caller_ends_after tls::files::a_renewal_needs_no_reload manual::the_pages
-    defaults::places::new_rules"
+    defaults::places::new_rules setup::a_founder_that_has_lost golden::absent::
+    notify::alertmanager::each_instance callbacks::unsent::a_call_that_may
+    commands::outlook::each_job_runs commands::plugin::an_agent_that_does_not"
 
 # A pipeline, because a shell lets commands in the background ignore SIGINT. Two programs compute at
 # once, so that no core is idle during the last test of one.
