@@ -146,10 +146,7 @@ fn stops_early(reader: &Command) -> bool {
             has(&|arg| has_flag(arg, "qmlL") || long.iter().any(|name| arg.starts_with(name)))
         }
         "sed" => has(&quits_sed),
-        "awk" | "gawk" | "mawk" | "perl" => has(&|script| {
-            let before_end = script.split("END").next().unwrap_or_default();
-            before_end.split(|c: char| !c.is_alphanumeric()).any(|it| it == "exit" || it == "last")
-        }),
+        "awk" | "gawk" | "mawk" | "perl" => has(&quits_awk),
         "dd" => has(&|arg| arg.starts_with("count=")),
         "od" => has(&|arg| has_flag(arg, "N")),
         "xxd" => has(&|arg| has_flag(arg, "l")),
@@ -213,6 +210,21 @@ fn quits_sed(script: &str) -> bool {
     })
 }
 
+/// Whether `script`, for awk or Perl, has a statement that stops reading with a success.
+fn quits_awk(script: &str) -> bool {
+    let before_end = script.split("END").next().unwrap_or_default();
+    let code = Vec::from_iter(before_end.split('"').step_by(2)).join(" ");
+    code.split([';', '{', '}', '\n']).any(|statement| {
+        let words = Vec::from_iter(
+            statement.split([' ', '\t', '(', ')', '&', '|']).filter(|it| !it.is_empty()),
+        );
+        let Some(at) = words.iter().position(|word| matches!(*word, "exit" | "last")) else {
+            return false;
+        };
+        words.get(at + 1).is_none_or(|status| !status.starts_with(|c| matches!(c, '1'..='9')))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -243,6 +255,8 @@ mod tests {
                 "a | sed 5q",
                 "a | sed -n '/b/{p;q}'",
                 "a | awk '/b/ {print; exit}'",
+                "a | awk '{if ($1 == \"b\") exit(0)}'",
+                "a | perl -ne 'print; last if /b/'",
                 "a | dd bs=1 count=9",
                 "a | read b",
                 "a | { read b; echo $b; }",
@@ -273,6 +287,8 @@ mod tests {
                 "dump | head -n -1 | gzip",
                 "dump | head -c-1",
                 "dump | sed s/a/q/ | awk '{a++} END {exit !a}'",
+                "dump | awk '/exit/ {n++} {print $1, \"exit code\"}'",
+                "dump | awk '{if ($1 == \"\") exit 1; print}' | gzip",
                 "head -c 9 /dev/urandom | base64",
                 "find . | while read a; do grep -q b $a || exit 1; done",
                 "ps | { read a; sort; }",
