@@ -25,6 +25,9 @@ impl Oracle {
         let before = self.ended.remove(&finished.run).expect("it was given up");
         self.finished(finished, launchers);
         self.ended.insert(finished.run, before);
+        if finished.ending.end == FinalState::Missed {
+            self.missed_late.insert(finished.run);
+        }
         assert!(self.told_late.insert(finished.run), "{} was reported before", finished.run);
         self.counts = counts;
     }

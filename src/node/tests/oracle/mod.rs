@@ -50,6 +50,8 @@ pub(super) struct Oracle {
     /// The reruns that the leader has claimed by itself.
     catch_ups: BTreeSet<Index>,
     ended: BTreeMap<RunId, Ending>,
+    /// The runs that were given up, and whose nodes have then reported that they never started.
+    missed_late: BTreeSet<RunId>,
     failures: Failures,
     edits: Edits,
     /// Runs that were given up as lost, and whose node has reported the end later.
@@ -98,6 +100,7 @@ impl Oracle {
             one_offs: BTreeSet::new(),
             catch_ups: BTreeSet::new(),
             ended: BTreeMap::new(),
+            missed_late: BTreeSet::new(),
             failures: Failures::default(),
             edits: Edits::default(),
             told_late: BTreeSet::new(),
@@ -333,7 +336,7 @@ impl Oracle {
         let Some(repeat) = claim.inputs.repeats().filter(|it| it.is_node_catchup) else { return 0 };
         let missed = self.ended.iter().filter(|(run, ending)| {
             repeat.original == FirstDecision::Fire(run.group)
-                && ending.end == FinalState::Missed
+                && (ending.end == FinalState::Missed || self.missed_late.contains(run))
                 && (!spec.runs_on_each() || claim.targets.contains(&run.node))
         });
         missed.map(|(run, _)| u64::from(run.attempt) - 1).min().unwrap_or(0)
