@@ -297,7 +297,8 @@ impl Story {
         let first = self.chooser_of(job);
         let is_fixed = self.jobs[first].keys.run_on == RunOn::All
             && self.nodes_of(first, None).contains(&node);
-        !is_removed && (first == job || is_fixed || is_drained)
+        let is_own = first == job && self.nodes_of(job, None).contains(&node);
+        !is_removed && (is_own || is_fixed || is_drained)
     }
 
     /// The job that chooses the nodes of `job`: itself, or one above it.

@@ -130,8 +130,11 @@ impl<'a> Incident<'a> {
             success.end == End::Succeeded || (is_miss && !(success.is_rerun && has_failed));
         let Outcome { node, value, .. } = self.first();
         let whole = success.whole_due_time(&own.outcomes);
-        let is_removed = |node| story.removals.get(&node).is_some_and(|it| *it < success.at);
-        let is_left_out = !whole.contains_key(node) || is_miss && node.is_some_and(is_removed);
+        let is_gone = |node| {
+            story.removals.get(&node).is_some_and(|it| *it < success.at)
+                || !story.nodes_of(job, None).contains(&node)
+        };
+        let is_left_out = !whole.contains_key(node) || is_miss && node.is_some_and(is_gone);
         let is_done_without = is_left_out
             && node.is_none_or(|node| !story.belongs_to(job, node, success.at.index))
             && (is_miss || !has_error(&whole));
