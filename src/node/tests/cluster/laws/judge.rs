@@ -112,7 +112,12 @@ impl<'a> Judge<'a> {
         let is_fitting = match pass.word(&process.job, "parent_on") {
             "failure" => may_have_failed,
             "always" => {
-                let has_begun = pass.of_job(parent).any(|it| hosts(parent).contains(&&*it.node));
+                // A later rerun is another attempt, in which the parent may have work.
+                let reruns = pass.orders(OrderKind::Rerun).map(|it| it.at_ms - SLACK_MS);
+                let next_ms = reruns.filter(|at_ms| *at_ms > process.from_ms).min();
+                let has_begun = pass.of_job(parent).any(|it| {
+                    hosts(parent).contains(&&*it.node) && next_ms.is_none_or(|ms| it.from_ms < ms)
+                });
                 may_have_failed
                     || !ends(parent).is_empty()
                     || ends_above.iter().any(|it| !has_begun || it.is_idle())
