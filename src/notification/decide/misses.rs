@@ -28,8 +28,10 @@ pub(super) fn examine(
 ) -> Examination {
     let mut findings = Examination::default();
     let open = job.map_or(&[][..], |job| job.incidents().open());
+    // The rerun of a step may follow that of its parent, and no response has then named its miss.
+    let is_step = job.is_some_and(|job| !job.timing.parent.is_empty());
     let misses: Vec<&Incident> =
-        open.iter().filter(|it| it.is_unstarted() && !it.is_only_refusal()).collect();
+        open.iter().filter(|it| it.is_unstarted() && (is_step || !it.is_only_refusal())).collect();
     let wanted = if misses.is_empty() { BTreeMap::new() } else { intervals(rules) };
     let mut known = BTreeMap::new();
     for (key @ (_, to), alert) in state.notifications().notified_misses(id) {

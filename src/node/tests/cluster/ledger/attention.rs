@@ -151,11 +151,13 @@ impl Attention<'_> {
         }
     }
 
-    /// Whoever asks for a run on a drained node is told in the response.
+    /// Whoever asks for a run on a drained node is told in the response. The miss of a step is
+    /// sent all the same.
     fn first_news<'a>(&self, incident: &Incident<'a>) -> Option<&'a Outcome> {
         let first = incident.first();
         let mut requests = self.story.reruns.iter().chain(&self.story.manual_runs);
-        let is_refused = requests.any(|it| it.group == first.at.index)
+        let is_refused = self.story.jobs[self.job].parent.is_none()
+            && requests.any(|it| it.group == first.at.index)
             && first.node.is_some_and(|node| self.story.nodes[node].drained.is_on(first.at.when));
         incident.outcomes.get(usize::from(is_refused)).copied()
     }

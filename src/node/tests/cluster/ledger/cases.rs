@@ -3,6 +3,8 @@
 //! A case has a script, whose first line describes it, and a function of the same name that
 //! recognises it. So no change can make a script miss its case unnoticed.
 
+use std::panic::catch_unwind;
+
 use super::super::script::{JITTERS, Script};
 use super::Audit;
 use super::attention::UNDONE_IS_SHOWN;
@@ -72,14 +74,16 @@ const CASES: &[(&str, Recogniser)] = cases![
     retry_that_never_starts,
     silence_ends_during_a_stop,
     start_during_a_boot_in_1970,
+    step_of_a_backfill_on_a_drained_node,
     two_backfills_on_a_drained_node,
 ];
 
-/// Scripts with a rule that the product is known to break. Both faults are rules of `apply`, which
+/// Scripts with a rule that the product is known to break. These faults are rules of `apply`, which
 /// only a new schema can change.
-const KNOWN: [(&str, &str); 2] = [
+const KNOWN: [(&str, &str); 3] = [
     ("misses_across_a_step_of_the_clock", ONLY_DUE_RUNS),
     ("one_off_fails_while_the_clock_is_behind", UNDONE_IS_SHOWN),
+    ("one_off_returns_after_a_clock_ahead", "an @at runs once for each name and time"),
 ];
 
 /// One job of a simulation that has ended.
@@ -112,8 +116,13 @@ fn the_books_balance_in_rare_cases() {
 #[test]
 fn each_known_breach_is_shown_by_its_script() {
     for (name, rule) in KNOWN {
-        let audit = Audit::of_script(&Script::read("ledger", name), JITTERS[0]);
-        assert!(audit.balance.complaints.contains_key(rule), "{name} is mended: make it a case");
+        let script = Script::read("ledger", name);
+        let is_broken = match catch_unwind(|| Audit::of_script(&script, JITTERS[0])) {
+            Ok(audit) => audit.balance.complaints.contains_key(rule),
+            // The oracle of the simulated cluster panics.
+            Err(panic) => panic.downcast_ref::<String>().is_some_and(|it| it.contains(rule)),
+        };
+        assert!(is_broken, "{name} is mended: make it a case");
     }
 }
 
@@ -534,6 +543,14 @@ fn recovery_by_an_idle_catch_up(case: &Case<'_>) -> bool {
     case.outcomes(End::Idle)
         .filter(|idle| idle.is_rerun)
         .any(|idle| case.messages("recovery").any(|it| idle.at.when.meets(moment(it.at))))
+}
+
+fn step_of_a_backfill_on_a_drained_node(case: &Case<'_>) -> bool {
+    case.parent().is_some()
+        && case
+            .outcomes(End::Missed)
+            .filter(|miss| miss.is_rerun)
+            .any(|miss| case.messages("missed").any(|it| miss.at.when.meets(moment(it.at))))
 }
 
 fn has_failed(run: &Run) -> bool {
