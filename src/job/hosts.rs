@@ -1,15 +1,18 @@
-//! Chooses the `run_on` of a dependent job that does not say where it runs. The rules are in
-//! `docs/chains.md`.
+//! Chooses the `run_on` of a job that does not say where it runs. The rules for dependent jobs are
+//! in `docs/chains.md`.
 //!
 //! They look only at definitions, so that a file means the same on one node and on a thousand.
 
 use super::error::DefinitionError;
+use super::fields::config::URL;
 use super::fields::policy::RunOn;
 use super::fields::process::Executor;
+use super::fields::url::Url;
 use super::fields::value::Texts;
 use super::node_files::NODE_TAG;
 use super::spec::{Spec, split_tag};
 use super::valid::ValidJob;
+use super::warnings::about_nodes;
 
 /// Most jobs above a dependent job that are examined. A file may have a cycle.
 const DEPTH_MAX: usize = 100;
@@ -101,6 +104,14 @@ impl Hosts {
 }
 
 impl ValidJob {
+    /// Says on how many nodes a job with tags runs, if a default has just decided that. `count`
+    /// returns the number of nodes with these tags.
+    pub fn warn_of_tags(&mut self, count: impl FnOnce(&Texts) -> usize) {
+        if self.has_default_for_tags {
+            self.warnings.extend(about_nodes(self.spec.run_on, count(&self.spec.tags)));
+        }
+    }
+
     /// Gives a dependent job without `run_on` the one that suits its parent.
     ///
     /// # Errors
@@ -117,6 +128,20 @@ impl ValidJob {
 }
 
 impl Spec {
+    /// Whether the job has tags, and no key but `run_on` says on how many of their nodes it runs.
+    pub(crate) fn leaves_count_to_default(&self) -> bool {
+        !self.tags.is_empty()
+            && self.rolling == 0
+            && self.parent_job.is_empty()
+            && self.counted_tag().is_none()
+    }
+
+    /// Whether it is an HTTP job whose request reaches the same server from each node.
+    pub(crate) fn calls_other_host(&self) -> bool {
+        let url = self.executor_config.get(URL).and_then(|text| Url::parse(text).ok());
+        self.executor == Executor::Http && url.is_some_and(|url| !url.is_loopback())
+    }
+
     /// Whether the parent job decides the `run_on` that this job gets if it sets none. `default` is
     /// the setting `default-run-on`.
     pub fn depends_on_parent_hosts(&self, default: RunOn) -> bool {

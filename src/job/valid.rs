@@ -21,6 +21,8 @@ pub struct ValidJob {
     pub run_on_origin: Option<RunOnOrigin>,
     /// Whether `run_on` is only a guess until [`ValidJob::choose_hosts`] has seen the parent job.
     pub awaits_parent_hosts: bool,
+    /// Whether a default has just decided on how many of the nodes with its tags it runs.
+    pub(super) has_default_for_tags: bool,
     /// Whether a file of `job apply` disables the job.
     pub is_disabled_by_file: bool,
     /// Why the definition must be refused, unless it is from a backup: see [`traps`](crate::traps).
@@ -102,6 +104,7 @@ impl ValidJob {
             spec,
             run_on_origin: None,
             awaits_parent_hosts: false,
+            has_default_for_tags: false,
             is_disabled_by_file: false,
             traps: Vec::new(),
             command_trap: None,

@@ -288,7 +288,8 @@ settings! {
         .help(
             "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, \
              or on any one node, as cron does. With any, a dependent command follows its \
-             parent. A restored job that sets neither runs on all nodes. \
+             parent, and an HTTP job with tags is sent once, unless it calls loopback. A restored \
+             job without run_on runs on all nodes. \
              Should be the same on all servers.",
         )
         => default_run_on: RunOn = RunOn::Any;

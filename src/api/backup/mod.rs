@@ -670,6 +670,9 @@ impl Restore {
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
         let mut job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
         job.run_on_origin = Some(run_on_origin);
+        if self.plan.is_written() {
+            job.warn_of_tags(|tags| super::jobs::definition::node_count(view, tags));
+        }
         job.is_disabled_by_file = self.plan.is_written() && job.spec().disabled && !stays_disabled;
         if kept == Kept::default() || is_from_dkron {
             job.check_traps(view.state.job_named(&name).map(|job| &*job.spec))?;

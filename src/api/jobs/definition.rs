@@ -39,12 +39,13 @@ pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
         default_zone: view.default_zone,
         default_run_on: view.settings.default_run_on,
         now: view.now.wall.second(),
-        nodes: view
-            .state
-            .members()
-            .filter(|member| fits(view.state, member, &Texts::new()))
-            .count(),
+        nodes: node_count(view, &Texts::new()),
     }
+}
+
+/// The number of nodes that run jobs and have these `tags`.
+pub(crate) fn node_count(view: &ApiView<'_>, tags: &Texts) -> usize {
+    view.state.members().filter(|member| fits(view.state, member, tags)).count()
 }
 
 /// The hosts of the stored job `name`, if the caller may see it.

@@ -434,7 +434,7 @@ fn nodes_have_the_tags_of_a_dkron_node_unless_they_set_others() {
         (r#""role":"web""#, true),
         (r#""role":"dkron","server":"true""#, false),
     ] {
-        let put = put("a", &format!(r#""tags":{{{tags}}}"#));
+        let put = put("a", &format!(r#""run_on":"all","tags":{{{tags}}}"#));
         let run = "POST /v1/jobs/a/run";
         let (stored, started) = if runs {
             ("201 | ! warnings", "200")

@@ -163,3 +163,51 @@ fn a_default_is_chosen_again_for_another_parent() {
         }
     }
 }
+
+#[test]
+fn a_request_to_another_host_is_sent_once_and_the_response_counts_the_nodes() {
+    let call = |url: &str, mut keys: Value| {
+        keys["executor"] = "http".into();
+        keys["executor_config"] = json!({"url": url});
+        keys
+    };
+    let shop = |keys| call("http://shop.example/", keys);
+    let tags = json!({"role": "app"});
+    let tagged = json!({"tags": tags});
+    for (default, keys, wanted, count) in [
+        (RunOn::Any, shop(tagged.clone()), "any", "one of the 2"),
+        (RunOn::Any, call("http://10.0.0.7/", tagged.clone()), "any", "one of the 2"),
+        (RunOn::Any, call("http://localhost.example/", tagged.clone()), "any", "one of the 2"),
+        (RunOn::Any, call("http://LocalHost:8080/", tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, call("http://app.localhost/", tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, call("http://127.0.1.1/", tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, call("http://0.0.0.0:80/", tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, call("https://[::1]:8443/", tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, tagged.clone(), "all", "each of the 2"),
+        (RunOn::All, shop(tagged.clone()), "all", "each of the 2"),
+        (RunOn::Any, json!({"tags": {"node": "n2"}}), "all", ""),
+        (RunOn::Any, shop(json!({"tags": {"role": "app:2"}})), "all", ""),
+        (RunOn::Any, shop(json!({"tags": tags, "run_on": "all"})), "all", ""),
+        (RunOn::Any, shop(json!({"tags": tags, "rolling": 1})), "all", ""),
+    ] {
+        for route in ["POST /v1/jobs", APPLY] {
+            let mut world = world();
+            world.settings.default_run_on = default;
+            for (id, name) in [(3, "n3"), (4, "n4")] {
+                let mut node = member(id, name);
+                node.tags.push(("role".into(), "app".into()));
+                world.apply(Record::Node(node));
+            }
+            let mut body = job("a", "", &keys);
+            if keys.get("executor").is_some() {
+                body.as_object_mut().unwrap().remove("command");
+            }
+            let text = body_text(&world.ask(&format!("{route}\n\n{body}")));
+            assert_eq!(world.body("GET /v1/jobs/a", 200)["run_on"], wanted, "{route} {keys}");
+            let said = text.split_once("so the job runs on ").map(|(_, rest)| &rest[..count.len()]);
+            assert_eq!(said, Some(count).filter(|it| !it.is_empty()), "{route} {keys}");
+            world.settings.default_run_on = RunOn::Any;
+            assert_eq!(result(&mut world, route, &body, "a"), wanted, "again: {route} {keys}");
+        }
+    }
+}

@@ -155,11 +155,16 @@ fn new_tags_choose_the_nodes_as_in_a_fresh_post_unless_a_client_has_set_run_on()
         let body = edited(world.body("GET /v1/jobs/a", 200), &edits);
         assert_eq!(post(&mut world, &body).run_on, wanted);
     }
+    for (id, name) in [(2, "n2"), (3, "n3")] {
+        let mut node = member(id, name);
+        node.tags.push(("type".into(), "gen".into()));
+        world.apply(Record::Node(node));
+    }
     for (method, tags, has_warning) in [("POST", "gen", true), ("PATCH", "gen:1", false)] {
         post(&mut world, &own_form());
         let body = edited(world.body("GET /v1/jobs/a", 200), &json!({"/tags/type": tags}));
         let job = world.body(&format!("{method} /v1/jobs\n\n{body}"), 201);
         assert_eq!(job["run_on"], "all");
-        assert_eq!(job["warnings"].to_string().contains("run_on: is now"), has_warning);
+        assert_eq!(job["warnings"].to_string().contains("on each of the 2 nodes"), has_warning);
     }
 }

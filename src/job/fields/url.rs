@@ -1,5 +1,6 @@
 //! A URL that gets requests. Validation, masking, labels and the request all read this one type.
 
+use core::net::IpAddr;
 use std::ops::Range;
 
 use bellwether_base::text::{percent_decoded, percent_encode};
@@ -79,6 +80,15 @@ impl<'a> Url<'a> {
     /// The host. An IPv6 address has its brackets.
     pub fn host(&self) -> &'a str {
         host_and_port(self.server).0
+    }
+
+    /// Whether each host that sends a request to this URL reaches itself.
+    pub fn is_loopback(&self) -> bool {
+        let host = self.host().trim_end_matches('.').to_ascii_lowercase();
+        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
+            Err(_) => host == "localhost" || host.ends_with(".localhost"),
+        }
     }
 
     /// The port, or else that of the scheme.

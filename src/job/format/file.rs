@@ -583,7 +583,7 @@ fn needs_default(job: &Value, key: &str) -> bool {
         // The agent chooses it for new jobs.
         "run_on" => {
             let is_child = job["parent_job"].as_str().is_some_and(|parent| !parent.is_empty());
-            is_child || job["tags"].is_null()
+            is_child || job["tags"].is_null() || job["executor"] == "http"
         }
         "shell" => {
             let command = job["command"].as_str().or(job["executor_config"]["command"].as_str());

@@ -344,10 +344,10 @@ job_fields! {
         example = r#""30s""#;
     /// On how many of the matching nodes the job runs; `parent` means that it follows its parent
     /// job on each of its nodes. If a new job sets neither this key nor `tags`, the setting
-    /// `default-run-on` of the agent decides. Under `any`, a command follows a parent for one node,
-    /// or for all nodes with its own `tags`; without tags, it needs this key below a parent for
-    /// several. An update without this key keeps that decision, unless it changes `tags` or
-    /// `parent_job`.
+    /// `default-run-on` of the agent decides, as it does for an HTTP job with `tags` whose URL is
+    /// not on loopback. Under `any`, a command follows a parent for one node, or for all nodes with
+    /// its own `tags`; without tags, it needs this key below a parent for several. An update
+    /// without this key keeps that decision, unless it changes `tags` or `parent_job`.
     run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
         schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 },
         is_inheritable = true;

@@ -150,7 +150,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     let context = Context { zones: &zones, ..context(view) };
     let may_take_over = mode == Mode::Merge && takeover::names_user(&draft);
     let sent = if may_take_over { Some(draft.clone()) } else { None };
-    let run_on_origin = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
+    let run_on_origin = round_trip::keep_edits(view, &name, mode, &mut draft);
     let is_partial = mode == Mode::Merge && !is_whole(&draft);
     if let Some(old) = &old
         && mode == Mode::Merge
@@ -168,6 +168,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     let mut job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
     check_count(view, stored)?;
     job.run_on_origin = Some(run_on_origin);
+    job.warn_of_tags(|tags| definition::node_count(view, tags));
     let checked = job
         .check_traps(stored.map(|it| &*it.spec))
         .and_then(|()| check_paths(job.spec(), old.as_ref()))

@@ -5,9 +5,6 @@ use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 
-const NOW_ALL: &str = "run_on: is now \"all\", as for a new job with tags; for one node, end the \
-                       value of a tag with \":1\"";
-
 /// A warning if the whole job in a `PATCH` omits what `old` has. Dkron's Go client omits false and
 /// empty values, and means to reset them.
 pub(super) fn about_omitted(draft: &Draft, old: &Spec) -> Option<String> {
@@ -39,7 +36,6 @@ pub(super) fn keep_edits(
     name: &str,
     mode: Mode,
     draft: &mut Draft,
-    warnings: &mut Vec<String>,
 ) -> RunOnOrigin {
     let read = read_version(view, name, draft);
     if let Some(read) = &read {
@@ -65,13 +61,11 @@ pub(super) fn keep_edits(
         return keep_default_run_on(view.job_named(name), draft);
     };
     let is_default = run_on_origin == RunOnOrigin::Default;
-    if draft.has_counted_tag() || (is_default && draft.outdates_run_on(&spec, mode)) {
+    let gains_or_loses_tags = draft.has_tags() == spec.tags.is_empty();
+    if draft.has_counted_tag()
+        || (is_default && (gains_or_loses_tags || draft.outdates_run_on(&spec, mode)))
+    {
         draft.reset_run_on();
-    } else if is_default && draft.has_tags() == spec.tags.is_empty() {
-        draft.reset_run_on();
-        if spec.run_on == RunOn::Any && draft.has_tags() {
-            warnings.push(NOW_ALL.into());
-        }
     }
     run_on_origin
 }

@@ -268,6 +268,7 @@ impl Draft {
         let mut job = ValidJob::new(spec, stored)?;
         job.awaits_parent_hosts =
             is_default && job.spec.depends_on_parent_hosts(context.default_run_on);
+        job.has_default_for_tags = is_default && job.spec.leaves_count_to_default();
         job.traps = traps;
         job.command_trap = traps::of_new_command(&job.spec, shell_key);
         job.ignored = listed_keys(&object);
@@ -278,6 +279,9 @@ impl Draft {
 
 /// Chooses the nodes of a job without `run_on`, and returns a warning about that.
 fn set_default_run_on(spec: &mut Spec, is_new: bool, context: &Context<'_>) -> Option<String> {
+    if spec.leaves_count_to_default() && spec.calls_other_host() {
+        spec.run_on = context.default_run_on;
+    }
     if !spec.tags.is_empty() || spec.rolling > 0 {
         return None;
     }
