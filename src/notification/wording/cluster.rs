@@ -1,10 +1,12 @@
 //! What a notification about a node or a standing problem says.
 
+use std::collections::BTreeSet;
+
 use bellwether_api_types::problem_object;
 use bellwether_api_types::types::StandingProblemItem;
 use bellwether_base::ident::{ClusterId, NodeId};
 use bellwether_base::rng::stable_hash;
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{abridged, escape_control};
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::value::Word;
 use bellwether_scheduler::problems::{describe, title};
@@ -14,6 +16,9 @@ use bellwether_scheduler::store::{Impairment, MemberState, Notification, Problem
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
 use crate::decide::outages::{Outage, OutageKind};
+
+/// Most jobs that a notification about a node names.
+const NAMED_MAX: usize = 10;
 
 /// What a notification about a node or a standing problem says.
 pub(crate) struct ClusterFacts {
@@ -85,7 +90,8 @@ pub(super) fn node_facts(
         if let Some(outlook) = cause.outlook(context.runs_left.get(&node).copied()) {
             what += &format!("; {outlook}");
         }
-        ("node_failure", label, format!("Node {name} {what}.{voters} {advice}."))
+        let runs = open_runs_text(state, node);
+        ("node_failure", label, format!("Node {name} {what}.{voters}{runs} {advice}."))
     } else if is_expected(state, node) {
         let time = spoken(between(notification.since, notification.at));
         // Its session may be back a moment before its vote.
@@ -100,6 +106,24 @@ pub(super) fn node_facts(
         ("node_recovery", "removed", text)
     };
     ClusterFacts { name, event, label, text, subject: ClusterSubject::Node { is_voter } }
+}
+
+/// The jobs whose runs may have started on `node`, as a sentence after a blank; empty if there are
+/// none. Such a run can stay open for hours, and a manual one raises no alert meanwhile.
+fn open_runs_text(state: &State, node: NodeId) -> String {
+    let mut names = BTreeSet::new();
+    for (run, job) in state.open_runs() {
+        if run.node == node
+            && !state.is_queued(run)
+            && let Some(job) = state.job_or_deleted(job)
+        {
+            names.insert(job.name.to_string());
+        }
+    }
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(" It has open runs of {}.", abridged(&Vec::from_iter(names), NAMED_MAX))
 }
 
 /// The `count` of a notification about a node is the number of its impairment.

@@ -141,3 +141,20 @@ fn a_rejected_copy_is_a_standing_problem_for_as_long_as_it_asks() {
         assert!(messages.iter().all(|message| message.names("n4")), "{messages:?}");
     }
 }
+
+#[test]
+fn the_alert_about_a_dead_node_names_the_jobs_that_it_has_open_runs_of() {
+    let mut fleet = Fleet::new(1, 1, 1);
+    fleet.pass_seconds(10);
+    for name in ["dump", "report"] {
+        let tags = json!({"node": "n2"});
+        let job = json!({"name": name, "schedule": "@manually", "command": "true", "tags": tags});
+        fleet.post("/v1/jobs", &job);
+    }
+    act(&mut fleet, "cut 2");
+    fleet.post("/v1/jobs/dump", &json!(null));
+    act(&mut fleet, "wait 200");
+    let messages = fleet.messages();
+    let [alert] = &messages[..] else { panic!("{} messages", messages.len()) };
+    assert!(alert.text().contains(" It has open runs of dump."), "{}", alert.text());
+}
