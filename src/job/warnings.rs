@@ -195,7 +195,7 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
             spec.queue_max > 1 && spec.concurrency != Concurrency::Queue,
             "\"concurrency\": \"queue\"",
         ),
-        ("retry_backoff", has_backoff && spec.retries == 0, "retries"),
+        ("retry_backoff", has_backoff && spec.retries == 0 && !spec.is_callback(), "retries"),
     ] {
         if is_unused {
             warnings.push(format!("{key}: has no effect without {needed}"));
@@ -321,7 +321,7 @@ pub(super) fn same_meaning(key: &str) -> Option<&'static str> {
     OTHER_KEYS.iter().find(|(others, _)| others.contains(&&*key)).map(|(_, own)| *own)
 }
 
-/// Warns that a new job sets neither `run_on` nor `tags`, if that makes a difference.
+/// Warns that a job leaves `run_on` to the default, if that makes a difference.
 pub(super) fn about_nodes(default: RunOn, nodes: usize) -> Option<String> {
     let (runs, other) = match default {
         RunOn::All => ("each of the", "\"run_on\": \"any\" runs it on one"),

@@ -345,6 +345,9 @@ impl Leader {
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
         self.log_failures(cx);
         self.catchups.applied(cx.replica.state(), &change);
+        for (job, run) in self.dispatch.take_unstarted() {
+            self.catchups.note_unstarted(job, run);
+        }
         for (job, node, lacks_file) in self.dispatch.take_log_files() {
             self.problems.note_log_file(job, node, lacks_file, cx.now.mono);
         }

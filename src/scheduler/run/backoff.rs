@@ -4,33 +4,52 @@ use std::time::Duration;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Wall;
 use bellwether_job::Spec;
 use bellwether_job::spec::{FEW_RETRIES_MAX, RETRY_WAIT_MAX};
 
-/// The longest wait of a job with more than [`FEW_RETRIES_MAX`] retries.
-const LONG_WAIT_MAX: Duration = Duration::from_hours(1);
+use crate::schedule::unsent::Tries;
 
-/// The longest wait of a job with so many `retries`.
+/// The longest wait of a job with more than [`FEW_RETRIES_MAX`] retries, and the longest that a
+/// response can ask for.
+pub(super) const LONG_WAIT_MAX: Duration = Duration::from_hours(1);
+
+/// The longest backoff of a job with so many `retries`.
 pub(super) fn ceiling(retries: u64) -> Duration {
     if retries > FEW_RETRIES_MAX { LONG_WAIT_MAX } else { RETRY_WAIT_MAX }
 }
 
-/// How long the next attempt waits after `run`, at most the [`ceiling`]. It is the longer of:
+/// How long the next attempt waits after `run`. It is the longer of:
 ///
-/// - `retry_backoff`, doubled for each further attempt, give or take a tenth;
+/// - `retry_backoff`, doubled for each further attempt up to the [`ceiling`], give or take a tenth;
 /// - one to two times `retry_after`, the wait that the response has asked for.
 ///
 /// Without the jitter, runs that failed together would be retried together.
 pub(super) fn wait(spec: &Spec, run: RunId, retry_after: Option<Duration>) -> Duration {
     let ceiling = ceiling(spec.retries);
-    let random = hash_of(run);
     let doublings = run.attempt.saturating_sub(1).min(31);
     let doubled = spec.retry_backoff.saturating_mul(1 << doublings).min(ceiling);
-    let backoff = doubled * (900 + (random % 201) as u32) / 1_000;
+    let backoff = with_jitter(doubled, run).min(ceiling);
 
-    let least = retry_after.unwrap_or_default().min(ceiling);
-    let jitter = least.min(ceiling - least) * (random % 1_001) as u32 / 1_000;
-    backoff.max(least + jitter).min(ceiling)
+    let least = retry_after.unwrap_or_default().min(LONG_WAIT_MAX);
+    let jitter = least.min(LONG_WAIT_MAX - least) * (hash_of(run) % 1_001) as u32 / 1_000;
+    backoff.max(least + jitter)
+}
+
+/// How long the next try waits after `run`, which has sent nothing: as long as the `tries` have
+/// taken, so that the wait doubles.
+pub(super) fn wait_for_connection(spec: &Spec, run: RunId, tries: Tries, now: Wall) -> Duration {
+    let wait = time_until(now, tries.first).max(spec.retry_backoff).min(RETRY_WAIT_MAX);
+    with_jitter(wait, run).min(time_until(tries.last, now))
+}
+
+/// `wait`, give or take a tenth.
+fn with_jitter(wait: Duration, run: RunId) -> Duration {
+    wait * (900 + (hash_of(run) % 201) as u32) / 1_000
+}
+
+pub(super) fn time_until(at: Wall, now: Wall) -> Duration {
+    Duration::from_millis(u64::try_from(at.ms_since(now)).unwrap_or(0))
 }
 
 fn hash_of(run: RunId) -> u64 {
@@ -62,9 +81,9 @@ mod tests {
             (10, 1_000, 1, Some(30), 30_000, 60_000),
             (10, 1_000, 1, Some(0), 900, 1_100),
             (10, 1_000, 9, Some(30), 230_400, 281_600),
-            (10, 1_000, 1, Some(200), 200_000, 300_000),
-            (10, 1_000, 1, Some(900), 300_000, 300_000),
-            (35, 1_000, 1, Some(900), 900_000, 1_800_000),
+            (10, 1_000, 1, Some(200), 200_000, 400_000),
+            (3, 1_000, 1, Some(900), 900_000, 1_800_000),
+            (35, 1_000, 1, Some(3_000), 3_000_000, 3_600_000),
             (35, 1_000, 1, Some(u64::MAX), 3_600_000, 3_600_000),
         ] {
             let retry_backoff = Duration::from_millis(first_ms);

@@ -23,7 +23,8 @@ use bellwether_job::fields::request::{self};
 use bellwether_job::shell_words::command_words;
 use bellwether_job::{Concurrency, Executor, Lock, RunOn, Shell, Spec, SpecReader, Spread};
 
-use super::{backoff, rules};
+use super::backoff::{self, time_until};
+use super::rules;
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{
     Fire, FireKind, FirstDecision, Job, ParentResult, Queue, Run, RunState, Skip, State, Step,
@@ -125,7 +126,11 @@ pub(crate) fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
     if !run.is_retry() {
         return fraction_left(fire, now);
     }
-    let longest = backoff::ceiling(SpecReader::new(&fire.spec).retries().get());
+    let longest = if http::is_request(&fire.spec) {
+        backoff::LONG_WAIT_MAX
+    } else {
+        backoff::ceiling(SpecReader::new(&fire.spec).retries().get())
+    };
     time_until(run.not_before.unwrap_or(now), now).min(longest)
 }
 
@@ -431,10 +436,6 @@ fn scheduled_for(job: &Job, fire: &Fire, run: RunId) -> Wall {
 /// How much of `wait`, which began at `since`, is left.
 fn remaining(since: Wall, wait: Duration, now: Wall) -> Duration {
     time_until(since + wait, now).min(wait)
-}
-
-pub(super) fn time_until(at: Wall, now: Wall) -> Duration {
-    Duration::from_millis(u64::try_from(at.ms_since(now)).unwrap_or(0))
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -53,7 +53,7 @@ pub(super) fn calls_avoid_busy_nodes() -> bool {
     !is_injected(InjectedFault::CallsFollowBusyNode)
 }
 
-/// Whether a call that has sent nothing is tried on another node.
+/// Whether a call that has sent nothing is tried again.
 pub(super) fn unsent_call_is_tried_again() -> bool {
     !is_injected(InjectedFault::UnsentCallFails)
 }

@@ -23,6 +23,7 @@ mod rules;
 mod set_back;
 mod targets;
 mod undecided;
+pub(crate) mod unsent;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -26,8 +26,7 @@ impl Reminder {
         let at = Timestamp::now() + SignedDuration::from_secs(delay_s);
         let job = json!({
             "name": name, "schedule": format!("@at {at}"), "ephemeral": true, "run_on": "any",
-            "retries": 35, "idempotent": true, "start_deadline": "10m", "timeout": "2m",
-            "executor": "http",
+            "retries": 35, "idempotent": true, "timeout": "2m", "executor": "http",
             "executor_config": {
                 "method": "POST", "url": receiver.url(), "finalCode": "410", "redirects": "false",
             },

@@ -1,15 +1,18 @@
 //! Where and when a call arrives.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::{plain, run};
+use super::places::two_nodes;
+use super::{manual, plain, run};
 use crate::callbacks::callback;
 use crate::callbacks::receiver::{OK, Receiver, Response, redirect};
-use crate::common::commands::wait_for_text;
+use crate::common::commands::{command, wait_for_text};
+use crate::common::wait_until;
 
 /// A receiver that redirects its first request to `location`.
 fn redirecting(status: u16, location: &str) -> Receiver {
@@ -114,4 +117,41 @@ fn no_call_arrives_before_its_millisecond() {
     wait_for_text(&agent, "audit a", "has succeeded");
     let arrival = arrival.lock().expect("no holder panics").expect("a call");
     assert!(arrival >= at, "{arrival} is before {at}");
+}
+
+#[test]
+fn calls_that_a_dead_worker_has_lost_arrive_once_by_a_rerun_or_at_its_return() {
+    let [server, mut worker] = two_nodes();
+    let receiver = Receiver::always(OK);
+    server.post("/v1/members/n1/drain", "").expect(200);
+    // Only a worker with a session is given calls.
+    let first = json!({"command": "true", "ephemeral": true, "tags": {"node": "n2"}});
+    wait_for_text(&server, "nodes", "n2");
+    server.post("/v1/jobs", manual(&server, first)).expect(201);
+    server.post("/v1/jobs/a/run?wait=20s", "").expect(200);
+    worker.signal(libc::SIGSTOP);
+    for number in 0..8 {
+        let mut job = callback(&format!("{}{number}", receiver.url()), Timestamp::now());
+        job["name"] = format!("c{number}").into();
+        job["timeout"] = "2s".into();
+        job["kill_grace"] = "0s".into();
+        server.post("/v1/jobs", &job).expect(201);
+    }
+    wait_for_text(&server, "status", "8 callbacks with an open call");
+    worker.kill9();
+    let advice = wait_until(Duration::from_secs(90), "the calls are lost", || {
+        let (_, status) = command(&server, "status");
+        let (_, rest) = status.split_once("If these calls have not arrived (6 of 8")?;
+        Some(rest.split_once("bellwether ")?.1.lines().next()?.to_owned())
+    });
+    server.post("/v1/members/n1/undrain", "").expect(200);
+    let (code, said) = command(&server, &advice);
+    assert_eq!(code, Some(0), "{said}");
+    worker.relaunch();
+    wait_until(Duration::from_secs(60), "all are delivered", || {
+        (server.get("/v1/jobs").json() == json!([])).then_some(())
+    });
+    let mut calls = Vec::from_iter(receiver.take().iter().map(|it| it[..7].to_owned()));
+    calls.sort();
+    assert_eq!(calls, Vec::from_iter((0..8).map(|number| format!("POST /{number}"))));
 }

@@ -16,7 +16,7 @@ fn founder(net: &Net) -> Builder {
 }
 
 /// A server and a worker.
-fn two_nodes() -> [Agent; 2] {
+pub(super) fn two_nodes() -> [Agent; 2] {
     let net = Net::draw();
     let server = founder(&net).start();
     let worker = net.node_without_key(plain(), 2);

@@ -190,13 +190,13 @@ impl<'a> OneOff<'a> {
         let job = self.job;
         let failed = if run.run.is_open() { job.attempt_before(run.id()) } else { Some(*run) };
         let Some(failed) = failed else { return "an attempt has failed".into() };
+        let reason = reason_of(view, job, &HistoryEntry::Run(failed));
+        // The time limits such tries, and not their number.
+        if failed.run.is_unsent_call() {
+            return format!("attempt {} has failed: {reason}", failed.run.attempt);
+        }
         let retries = view.state.fire(job.id, run.group).map_or(0, |fire| fire.retries);
-        format!(
-            "attempt {} of {} has failed: {}",
-            failed.run.attempt,
-            u32::from(retries) + 1,
-            reason_of(view, job, &HistoryEntry::Run(failed))
-        )
+        format!("attempt {} of {} has failed: {reason}", failed.run.attempt, u32::from(retries) + 1)
     }
 }
 

@@ -17,7 +17,7 @@ use bellwether_scheduler::schedule::{
     RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, wanted_nodes,
 };
 use bellwether_scheduler::store::{
-    Claim, DueTime, Execution, FireTrigger, Incident, IncidentKind, Job,
+    Claim, DueTime, Execution, FireTrigger, Incident, IncidentKind, Job, Reason,
 };
 
 use super::clean_ups::Restart;
@@ -256,9 +256,11 @@ fn is_expired_call(view: &ApiView<'_>, job: &Job, lost: &Execution) -> bool {
     let Ok(spec) = stored_spec(job) else { return false };
     let had_this_definition = job.version < lost.group.0;
     let longest = START_MARGIN + spec.timeout.unwrap_or(DEFAULT_TIMEOUT) + spec.kill_grace;
+    // The leader has waited that long before it has given up a callback on an unreachable node.
+    let was_awaited = spec.is_callback() && ending.reason == Some(Reason::Unreachable);
     had_this_definition
         && spec.executor == Executor::Http
-        && ending.finished + longest < view.now.wall
+        && (was_awaited || ending.finished + longest < view.now.wall)
 }
 
 /// The due times in `range` that may need a rerun, each once, oldest first.

@@ -65,7 +65,10 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
         let command = format!("bellwether rerun {}", execution_id(view.state, run.id()));
         if can_rerun(view, job, &run) {
             add(RemedyKind::RerunLost, "If the lost run has not done its work".into(), command);
-        } else if view.state.paused().is_none() && starts_again(view, job, &run, true) {
+        } else if view.state.paused().is_none()
+            && starts_again(view, job, &run, true)
+            && !has_cleaned_up(view, job, &run)
+        {
             let purpose = "If the lost run has ended without doing its work".into();
             add(RemedyKind::RerunLost, purpose, command + " --force");
         }
@@ -164,6 +167,12 @@ pub fn can_rerun(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
 fn starts_again(view: &ApiView<'_>, job: &Job, run: &Execution, force: bool) -> bool {
     let (due, work) = Work::of_execution(view, job, job, HistoryEntry::Run(*run));
     starts(view, job, &due, &work, force)
+}
+
+/// Whether a clean-up has followed `run`. `--force` would then start it without the steps before.
+fn has_cleaned_up(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
+    let (due, work) = Work::of_execution(view, job, job, HistoryEntry::Run(*run));
+    work.restart(view, job, &due).is_some()
 }
 
 fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: bool) -> bool {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use bellwether_api_types::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
+use bellwether_api_types::types::{JobStateName, RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 use bellwether_job::fields::value::Word;
 use bellwether_job::shell_words::shell_word;
@@ -169,6 +169,11 @@ fn hints(cx: &CliContext<'_>, triage: &Triage) -> String {
         let (jobs, part) = arguments(cx, triage, row);
         lines += &hint(cx, &format!("To repeat the work{part}"), &format!("rerun {jobs}"));
     }
+    if let Some(row) = triage.open.iter().find(|row| row.state == JobStateName::Lost.as_str())
+        && resumption(row).is_empty()
+    {
+        lines += &lost_hint(cx, triage, row);
+    }
     lines += &first_remedy_line(triage, RemedyKind::Run);
     lines += &first_remedy_line(triage, RemedyKind::Undrain);
     if let Some(row) = undone.filter(|row| row.can_acknowledge) {
@@ -177,6 +182,20 @@ fn hints(cx: &CliContext<'_>, triage: &Triage) -> String {
         lines += &hint(cx, &purpose, &format!("ack {jobs} --reason TEXT"));
     }
     lines + &first_remedy_line(triage, RemedyKind::AcknowledgeNode)
+}
+
+/// How to repeat the lost work of `row`. A selection leaves lost calls out, so it names them.
+fn lost_hint(cx: &CliContext<'_>, triage: &Triage, row: &TriageRow) -> String {
+    let Some(set) = &row.callbacks else {
+        return first_remedy_line(triage, RemedyKind::RerunLost);
+    };
+    let all = if set.names.is_empty() { &row.job_names } else { &set.names };
+    let names = Vec::from_iter(all.iter().take(shown_max(cx, NAMED_MAX)).map(ToString::to_string));
+    let mut purpose = "If these calls have not arrived".to_owned();
+    if names.len() < set.count {
+        purpose += &format!(" ({} of {}; status --all has more)", names.len(), set.count);
+    }
+    hint(cx, &purpose, &format!("rerun {}", names.join(" ")))
 }
 
 /// The commands that say more about `row`, and about all rows.

@@ -56,7 +56,7 @@ pub use tracking::{BY_HAND_MAX, CALLS_MAX, OpenRunCounts, WAITING_PER_NODE};
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_base::timer::TimerQueue;
-use bellwether_job::Spec;
+use bellwether_job::{Spec, SpecReader};
 
 use super::rules::{self, LOST_GRACE, ORDERS_END_AFTER};
 use super::session::{RunReport, SessionBody};
@@ -113,6 +113,8 @@ pub struct Dispatch {
     queued: QueueDeadlines,
     /// See [`Dispatch::take_log_files`].
     log_files: Vec<(JobId, NodeId, bool)>,
+    /// See [`Dispatch::take_unstarted`].
+    unstarted: Vec<(JobId, RunId)>,
     retries: PendingRetries,
     moves: PendingMoves,
     receivers: Receivers,
@@ -381,6 +383,10 @@ impl Dispatch {
             }
             (RunReport::NeverStarted, Phase::Sent(delivery)) if !delivery.is_withdrawing => {
                 // The supervisor of a unit counts as a process before it starts the unit.
+                if tracked.has_started && !starts_unit(state, job, run) {
+                    // The node has lost records, as when its disk is restored from an image.
+                    return self.decide(run, FinalState::Lost, Reason::Untraceable, now);
+                }
                 tracked.has_started = false;
                 self.never_started(state, job, run, now);
             }
@@ -391,7 +397,10 @@ impl Dispatch {
     /// Handles the report that `run` has no process.
     fn never_started(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
         if state.open_run(run).is_none() {
-            // The run was given up as lost, so its state no longer matters.
+            // The run was given up as lost, and the journal cannot take that back.
+            if !state.is_to_end(run) {
+                self.unstarted.push((job, run));
+            }
             return self.decide(run, FinalState::Missed, Reason::Unreachable, now);
         }
         let is_able = self.nodes.get(run.node).inability().is_none();
@@ -410,6 +419,11 @@ impl Dispatch {
             self.set_phase(run, Phase::Unsent);
             self.advance(state, run, now);
         }
+    }
+
+    /// The lost runs of which their nodes have said since the last call that they never started.
+    pub fn take_unstarted(&mut self) -> Vec<(JobId, RunId)> {
+        std::mem::take(&mut self.unstarted)
     }
 
     /// Handles the end of `run`, which is committed.
@@ -502,6 +516,13 @@ impl Dispatch {
 fn find(state: &State, run: RunId) -> Option<(&Fire, &Run)> {
     let fire = state.fire(state.open_run(run)?, run.group)?;
     Some((fire, fire.run(run)?))
+}
+
+/// Whether `run`, which is open or lost, starts a unit of systemd.
+fn starts_unit(state: &State, job: JobId, run: RunId) -> bool {
+    let own = state.fire(job, run.group).map(|fire| fire.spec_of(run));
+    let spec = own.or(state.job_or_deleted(job).map(|job| &job.spec));
+    spec.is_some_and(|spec| !SpecReader::new(spec).unit().is_default())
 }
 
 /// When `run` may start at the earliest.

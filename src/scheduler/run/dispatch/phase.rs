@@ -6,7 +6,7 @@
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Mono, Now, Wall};
 
-use crate::run::launch;
+use crate::run::backoff::time_until;
 use crate::store::State;
 
 /// How far an open run has come.
@@ -134,7 +134,7 @@ impl StartWindow {
 
     /// When the wall clock will show `expires`.
     pub(super) fn expiry(&self, now: Now) -> Option<Mono> {
-        Some(now.mono + launch::time_until(self.expires?, now.wall))
+        Some(now.mono + time_until(self.expires?, now.wall))
     }
 
     pub(super) fn is_expired(&self, now: Now) -> bool {

@@ -12,6 +12,7 @@ use super::tracking::is_manual;
 use super::{Dispatch, Phase, SESSIONS_WITHIN, StartWindow, Tracked, find, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
+use crate::schedule::unsent::Tries;
 use crate::store::{Record, Retry, Run, State};
 
 /// The retries that are not applied yet. Thousands of runs may fail together.
@@ -130,13 +131,17 @@ impl Dispatch {
         }
         let retry_after = self.retries.retry_after.remove(&run);
         let counted = RunId { attempt: run.attempt.saturating_sub(fire.unsent_calls()), ..run };
-        let mut not_before = now.wall + backoff::wait(&spec, counted, retry_after);
+        let mut wait = backoff::wait(&spec, counted, retry_after);
         if fire.run(run).is_some_and(Run::is_unsent_call) {
-            not_before = now.wall;
-            node = self.spare_node(state, job, &spec, run, now).unwrap_or(node);
+            if let Some(spare) = self.spare_node(state, job, &spec, run, now) {
+                node = spare;
+                wait = Duration::ZERO;
+            } else if let Some(tries) = Tries::of_fire(&spec, fire, now.wall) {
+                wait = backoff::wait_for_connection(&spec, run, tries, now.wall);
+            }
         }
         self.retries.decide(job, run, node);
-        self.append(Record::Retry(Retry { run, node, not_before }));
+        self.append(Record::Retry(Retry { run, node, not_before: now.wall + wait }));
     }
 
     /// Orders the retry `run`, which the last applied record has decided, when its time has come.

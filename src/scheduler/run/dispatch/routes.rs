@@ -1,7 +1,8 @@
 //! Lets a callback start on a node whose calls get through to its receiver.
 //!
 //! A node that hangs or is dead collects open calls, and so gets no further ones. A call for which
-//! its node gets no connection is tried on other nodes at once, because nothing has arrived.
+//! its node gets no connection is tried on other nodes at once, because nothing has arrived. After
+//! that, it is tried again for as long as [`Tries`] says.
 
 use std::time::Duration;
 
@@ -17,13 +18,14 @@ use super::Dispatch;
 use crate::problems::{CallEnd, Reach};
 use crate::run::{launch, rules};
 use crate::schedule::choose_other;
+use crate::schedule::unsent::Tries;
 use crate::store::{Ending, FinalState, Fire, Reason, State};
 
 /// How long a node may try to connect while another one remains to try.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// How long before its `timeout` the last try stops connecting, so that its client can say so.
 const REPORT_WITHIN: Duration = Duration::from_millis(500);
-/// On how many nodes a call is tried in a row, if none of them gets a connection.
+/// On how many nodes a call is tried without a wait, if none of them gets a connection.
 const TRIES_MAX: usize = 3;
 
 impl Dispatch {
@@ -94,7 +96,7 @@ impl Dispatch {
             return;
         }
         let run = order.run;
-        let has_further_try = self.may_try_again(state, job, run)
+        let has_further_try = state.fire(job, run.group).is_some_and(may_get_free_try)
             && self.spare_node(state, job, spec, run, now).is_some();
         let timeout = spec.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let mut limit = timeout - REPORT_WITHIN.min(timeout / 10);
@@ -108,7 +110,7 @@ impl Dispatch {
     }
 
     /// Notes the end of `run` if it is a callback, and gives it [`Reason::Unsent`] if it is to be
-    /// tried on another node.
+    /// tried again for that reason.
     pub(super) fn call_ended(
         &mut self,
         state: &State,
@@ -133,30 +135,22 @@ impl Dispatch {
         }
         let is_certain = end == CallEnd::Unsent
             || (end == CallEnd::Unanswered && !rules::only_unsent_call_is_tried_again());
-        if !is_certain || !self.may_try_again(state, job, run) {
+        if !is_certain || !may_get_free_try(fire) {
             return;
         }
+        let Some(spec) = launch::run_spec(fire, run) else { return };
         // After a shortened try, the next one is owed even if no other node is left.
         let is_owed = self.runs.get(&(run.node, run)).is_some_and(|it| it.has_further_try);
-        let has_spare = |spec: Spec| self.spare_node(state, job, &spec, run, now).is_some();
-        if is_owed || launch::run_spec(fire, run).is_some_and(has_spare) {
+        if is_owed
+            || Tries::of_fire(&spec, fire, now.wall).is_some_and(|tries| tries.go_on(now.wall))
+            || self.spare_node(state, job, &spec, run, now).is_some()
+        {
             ending.reason = Some(Reason::Unsent);
         }
     }
 
-    /// Whether the open `run` may get a further try if it sends nothing.
-    fn may_try_again(&self, state: &State, job: JobId, run: RunId) -> bool {
-        let Some(fire) = state.fire(job, run.group) else { return false };
-        self.nodes.session_count() > 1
-            && rules::unsent_call_is_tried_again()
-            && state.is_movable(run)
-            && fire.targets() == 1
-            && fire.retries < u8::MAX
-            && tried_nodes(fire, run).len() < TRIES_MAX
-    }
-
-    /// The node for the next try after `run`. One that has just failed to connect is left out, so
-    /// that a receiver which is down for all gets no further calls.
+    /// The node that tries the call at once if `run` sends nothing. One that has just failed to
+    /// connect is left out, so that a receiver which is down for all gets no further calls.
     pub(super) fn spare_node(
         &self,
         state: &State,
@@ -166,7 +160,13 @@ impl Dispatch {
         now: Now,
     ) -> Option<NodeId> {
         let fire = state.fire(job, run.group)?;
+        if self.nodes.session_count() < 2 || fire.per_node || spec.runs_on_each() {
+            return None;
+        }
         let tried = tried_nodes(fire, run);
+        if tried.len() >= TRIES_MAX {
+            return None;
+        }
         let receiver = if self.reach.is_empty() { None } else { receiver(fire.spec_of(run)) };
         let is_spare = |node| {
             self.can_start(node)
@@ -175,6 +175,12 @@ impl Dispatch {
         };
         choose_other(state, spec, job, i64::from(run.attempt), &is_spare)
     }
+}
+
+/// Whether `fire` can get a try that uses up none of its retries. Its targets share their number,
+/// so another target would repeat a call that has arrived.
+fn may_get_free_try(fire: &Fire) -> bool {
+    fire.targets() == 1 && fire.retries < u8::MAX && rules::unsent_call_is_tried_again()
 }
 
 /// The node of `run`, and those of the attempts directly before it that have sent nothing.

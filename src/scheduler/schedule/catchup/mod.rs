@@ -3,6 +3,7 @@
 //! The run of such a node was recorded as missed, so the leader claims a rerun. `misses` finds in
 //! the history what is to be caught up. This module only remembers which jobs to examine, and when.
 
+mod lost_calls;
 mod misses;
 pub(super) mod policy;
 
@@ -85,6 +86,8 @@ pub struct NodeCatchups {
     unbound: BTreeSet<JobId>,
     /// When each awaited node has returned.
     returned: BTreeMap<NodeId, Wall>,
+    /// The lost runs that have never started, until their job is examined.
+    unstarted: BTreeMap<JobId, Vec<RunId>>,
     /// The last [`CatchupView::node_changes`].
     node_changes: u64,
 }
@@ -134,6 +137,12 @@ impl NodeCatchups {
         }
     }
 
+    /// Notes that the node of the lost `run` has never started it.
+    pub fn note_unstarted(&mut self, job: JobId, run: RunId) {
+        self.unstarted.entry(job).or_default().push(run);
+        self.queue.insert(job);
+    }
+
     /// Queues `job` again if it is deferred. Must be called when its file is no longer awaited.
     pub fn resume(&mut self, job: JobId) {
         let was_deferred = self.deferred.remove(&job);
@@ -169,6 +178,7 @@ impl NodeCatchups {
             let missed = job.incidents().open().iter().map(|incident| incident.due.last).max();
             self.ordered.insert((missed.unwrap_or_default(), job.id));
         }
+        self.unstarted.retain(|&job, _| state.job(job).is_some());
         let mut claims = Vec::new();
         let mut examined = BTreeSet::new();
         let mut runs = 0;
@@ -263,21 +273,15 @@ impl NodeCatchups {
                 }
             }
             let targets = targets(view, job, &spec, &due, &ready);
-            if !targets.is_empty()
-                && let Ok(inputs) = rerun_inputs(state, job, &spec, &due, true)
-            {
+            if let Some(claim) = claim(state, job, &spec, &due, targets) {
                 room -= 1;
-                claims.push(Claim {
-                    job: job.id,
-                    version: job.version,
-                    due: Some(due.at),
-                    clock_era: state.clock_era(),
-                    trigger: FireTrigger::Rerun,
-                    targets,
-                    parent: None,
-                    inputs,
-                });
+                claims.push(claim);
             }
+        }
+        if let Some(unstarted) = self.unstarted.remove(&job.id)
+            && claims.is_empty()
+        {
+            claims.extend(claim_lost_call(view, job, &spec, &unstarted));
         }
         if !claims.is_empty() && job.facts.per_node && !spec.tags.contains_key(NODE_TAG) {
             self.gather(job.id, view.now.mono);
@@ -313,6 +317,48 @@ impl NodeCatchups {
             self.unbound.insert(job);
         }
     }
+}
+
+/// The rerun of those `unstarted` runs of `job` that are still owed.
+fn claim_lost_call(
+    view: &CatchupView<'_>,
+    job: &Job,
+    spec: &Spec,
+    unstarted: &[RunId],
+) -> Option<Claim> {
+    let state = view.past.state;
+    let (due, runs) = lost_calls::owed(job, spec, unstarted, view.now.wall)?;
+    if is_suspended(state, job, view.now.wall)
+        || runs.iter().any(|it| !state.may_catch_up(it.group))
+    {
+        return None;
+    }
+    let rerun = Rerun::of(state, job, &due, &Repeated { runs, is_skip: false }, false);
+    // The call waits for a node that works. The one that has returned may not have a launcher yet.
+    claim(state, job, spec, &due, rerun.choose(state, job, spec, &|_| true).targets)
+}
+
+/// The catch-up of `due` on `targets`; `None` if there are none.
+fn claim(
+    state: &State,
+    job: &Job,
+    spec: &Spec,
+    due: &DueTime<'_>,
+    targets: Vec<NodeId>,
+) -> Option<Claim> {
+    if targets.is_empty() {
+        return None;
+    }
+    Some(Claim {
+        job: job.id,
+        version: job.version,
+        due: Some(due.at),
+        clock_era: state.clock_era(),
+        trigger: FireTrigger::Rerun,
+        targets,
+        parent: None,
+        inputs: rerun_inputs(state, job, spec, due, true).ok()?,
+    })
 }
 
 /// A catch-up that waits until one of its nodes can work again.

@@ -120,8 +120,8 @@ pub enum Reason {
     Expired,
     /// A rerun has taken the place of this retry. Only the state has this reason.
     Rerun,
-    /// The node has got no connection for this call, so a further attempt follows at once, and uses
-    /// up none of the `retries`.
+    /// The node has got no connection for this call, so a further attempt follows, and uses up
+    /// none of the `retries`.
     Unsent,
     /// The job was edited, and its new definition does not allow this run.
     Edited,

@@ -97,7 +97,7 @@ impl<'a> DueTime<'a> {
 
     /// Whether the outcome still depends on `run`: no retry or rerun has replaced it, and no rerun
     /// is open.
-    pub(super) fn rests_on(&self, run: RunId) -> bool {
+    pub(crate) fn rests_on(&self, run: RunId) -> bool {
         let Some(own) = self.runs.iter().find(|it| it.execution.id() == run) else { return false };
         // A run whose retry never started has the role `Result`, even if that retry was on another
         // node.

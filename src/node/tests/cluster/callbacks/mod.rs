@@ -9,6 +9,7 @@ mod reruns;
 mod routes;
 mod stages;
 mod troubles;
+mod unsent;
 mod views;
 mod waiting;
 

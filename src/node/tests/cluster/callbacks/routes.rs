@@ -111,12 +111,14 @@ fn a_healthy_burst_moves_few_calls() {
 
 #[test]
 fn a_call_is_tried_on_three_nodes_and_the_last_try_has_its_whole_timeout() {
-    for (keys, wanted_seconds) in [
+    for (mut keys, wanted_seconds) in [
         (json!({"retries": 0, "timeout": "2m"}), vec![10, 10, 119]),
         (json!({"retries": 0, "timeout": "4s"}), vec![2, 2, 3]),
         (json!({"retries": 1, "retry_backoff": "1m"}), vec![10, 10, 29, 10, 10, 29]),
         (json!({"retries": 0, "run_on": "all", "tags": {"node": "n1"}}), vec![29]),
     ] {
+        // The tries would otherwise go on.
+        keys["start_deadline"] = "1s".into();
         let mut fleet = cluster(3, 2, 32, 1);
         add(&mut fleet, "remind", "shop", "ms=1&dropped=12345", &keys);
         fleet.pass_until(1_000 * (DUE + 300));
@@ -142,7 +144,8 @@ fn a_receiver_that_is_down_for_all_gets_hardly_more_calls() {
     let count = |fault| {
         let _injection = Injection::new(fault);
         let mut fleet = cluster(3, 0, 8, 1);
-        add_many(&mut fleet, 100, "shop", "ms=1&rejected=123", &json!({"retries": 3}));
+        let keys = json!({"retries": 3, "start_deadline": "1s"});
+        add_many(&mut fleet, 100, "shop", "ms=1&rejected=123", &keys);
         fleet.pass_until(1_000 * (DUE + 120));
         let tries = tries(&fleet, "shop");
         let most = tries.iter().map(|one| {
