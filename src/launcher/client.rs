@@ -11,7 +11,7 @@ use std::path::Path;
 use bellwether_base::exec::order::Discarded;
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::process::{self, Pid};
-use bellwether_sys::spawn::{DirFallback, Image, SpawnStep, StartError};
+use bellwether_sys::spawn::{Image, SpawnStep, StartError};
 use bellwether_sys::{file, limits, signal, spawn, unix_socket};
 
 use crate::rights::{is_trusted, other_user};
@@ -38,7 +38,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
         words: vec![c"bellwether".into(), c"launcher".into(), c"--data-dir".into(), c_path(&dir)?],
         env: Vec::new(),
         directory: c"/".into(),
-        dir_fallback: DirFallback::Never,
+        falls_back_to_root: false,
         umask: 0o077,
         descriptors: limits::original_descriptors()
             .map_err(|error| start_error(SpawnStep::Limits, &error))?,

@@ -373,7 +373,11 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
         assert!(said.len() < 512, "{} bytes: {said}", said.len());
     }
     for (number, cwd, wanted) in [
-        (101, "/no/such", "the working directory \"/no/such\" does not exist"),
+        (
+            101,
+            "/no/such",
+            "the working directory \"/no/such\" does not exist: create or mount it, or set cwd",
+        ),
         (102, "/dev/null", "the working directory \"/dev/null\" is not a directory"),
     ] {
         agent.spawn(SpawnOrder { cwd: Some(cwd.into()), ..order(number, words(&["true"])) });

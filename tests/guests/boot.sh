@@ -97,7 +97,7 @@ home_away() {
     usermod --home /nfs/ann ann
     echo '/srv/homes /nfs none bind,noauto' >/etc/fstab
     job where '"schedule": "@manually", "run_as_user": "ann", "command": "pwd"'
-    check "it fails" prints '"/nfs" of /etc/fstab is not mounted' bellwether run -f where
+    check "it fails" prints '"/nfs/ann" does not exist' bellwether run -f where
     check "mount" mount /nfs
     check "it runs" test "$(bellwether run -f where)" = /nfs/ann
 }

@@ -255,8 +255,8 @@ step "seconds until a changed file takes effect: $(xargs </tmp/delays)"
 
 begin upgrade "an upgrade"
 # With a missing user in the policy, an upgrade leaves the old agent running.
-useradd ghost
-useradd phantom
+useradd -m ghost
+useradd -m phantom
 touch /run/hold
 dpkg -i new.deb >/dev/null &
 upgrading=$!

@@ -38,7 +38,7 @@ notifies() {
 policy_faults() {
     step "a deleted user fails only its own jobs, also after a restart"
     local user action
-    useradd leaver
+    useradd -m leaver
     cp $policy /tmp/policy
     echo 'users = leaver, member, daemon' >>$policy
     for user in '' leaver member daemon stranger; do
@@ -213,8 +213,8 @@ first_boot() {
     until_true 10 "the agent is ready" bellwether status --quiet
     check "its system calls are filtered" grep -q 'Seccomp:.*2' \
         "/proc/$(property bellwether MainPID)/status"
-    useradd --groups bellwether member
-    useradd stranger
+    useradd -m --groups bellwether member
+    useradd -m stranger
     check "a member of the group" runuser -u member bellwether api /v1/jobs
     ! runuser -u stranger bellwether api /v1/jobs >/dev/null 2>&1 || fail "a stranger may call"
 

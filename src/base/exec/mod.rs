@@ -17,6 +17,9 @@ use crate::ident::RunId;
 
 /// The lowest priority of a process.
 pub const NICE_MAX: u64 = 19;
+/// What an account without a home has in its place. Any other home that is missing may only be
+/// away, and a relative path would then lead to the wrong files.
+pub const NO_HOME: [&str; 3] = ["", "/nonexistent", "/dev/null"];
 /// The variable with the path of the file that gets a copy of the output of a run.
 pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 /// Marks the ids of the processes that deliver notifications. No record has such a high index.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::path::Path;
 
+use bellwether_base::exec::NO_HOME;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{abridged, quoted};
 use bellwether_sys::clock;
@@ -116,17 +117,23 @@ impl<'a> ImportHost<'a> {
             remarks
                 .push(format!("HOME is {}, which this host lacks; the job needs it", quoted(dir)));
         }
-        if self.rules.dialect == Dialect::Cronie
-            && job.get("cwd").is_none()
+        if job.get("cwd").is_none()
             && let Some(user) = self.account(&job.user)
             && let home = user.home.to_string_lossy()
             && !self.has(&home)
         {
-            remarks.push(format!(
-                "the home directory {} is missing, so cronie does not run this line; the job \
-                 runs in /, unless it gets a cwd",
-                quoted(&home)
-            ));
+            let mut effects = Vec::new();
+            if self.rules.dialect == Dialect::Cronie {
+                effects.push("cronie does not run this line");
+            }
+            if !NO_HOME.contains(&&*home) {
+                effects.push("the job fails; create it, or write HOME=/ above the line");
+            }
+            if !effects.is_empty() {
+                let effects = effects.join(", and ");
+                remarks
+                    .push(format!("the home directory {} is missing, so {effects}", quoted(&home)));
+            }
         }
         let words = job.get("command").and_then(|command| command.split_once([' ', '\t']));
         if let Some((first, _)) = words.filter(|it| !self.rules.is_system && !it.0.contains('/')) {

@@ -320,9 +320,15 @@ fn many_equal_commands_are_numbered() {
     check(&ImportRules { is_system: true, ..cronie() }, text, "", &[]);
 }
 
-/// A directory with these files, which have the mode 0600.
+/// A directory with these files, which have the mode 0600, and with the homes of their users.
 fn system(files: &[(&str, &str)]) -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
+    let account = |name| bellwether_crontab::files::account(name).unwrap();
+    let users = [account("root"), account("daemon"), user::look_up(user::uid()).unwrap()];
+    for user in users.into_iter().flatten() {
+        let home = user.home.to_string_lossy();
+        fs::create_dir_all(root.path().join(home.trim_start_matches('/'))).unwrap();
+    }
     for (path, text) in files {
         let path = root.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -496,15 +502,15 @@ fn a_cron_that_asks_pam_access_gets_a_remark_if_that_bars_anybody() {
 }
 
 #[test]
-fn a_line_that_cronie_does_not_run_for_lack_of_a_home_gets_a_remark() {
+fn a_line_whose_home_is_missing_gets_a_remark() {
     for (dialect, text, wanted) in [
         (Dialect::Cronie, "@daily root a\n", &["\"/root\" is missing, so cronie"][..]),
         (Dialect::Cronie, "HOME=/\n@daily root a\n", &[]),
-        (Dialect::Debian, "@daily root a\n", &[]),
+        (Dialect::Debian, "@daily root a\n", &["\"/root\" is missing, so the job fails"]),
     ] {
         let rules = ImportRules { is_system: true, dialect, ..cronie() };
         let mut crontab = read_crontab(text.as_bytes(), &rules);
-        check_on_host(&mut crontab, system(&[]).path(), &rules, true);
+        check_on_host(&mut crontab, tempfile::tempdir().unwrap().path(), &rules, true);
         let remarks: Vec<_> = crontab.remarks.into_iter().map(|remark| remark.text).collect();
         check_remarks(&remarks, wanted);
     }

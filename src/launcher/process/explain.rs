@@ -81,7 +81,9 @@ fn explain_directory(image: &Image, errno: i32) -> String {
     let path = path_of(&image.directory);
     let name = quoted(&path);
     match inspect(&path) {
-        PathKind::Missing => format!("the working directory {name} does not exist"),
+        PathKind::Missing => {
+            format!("the working directory {name} does not exist: create or mount it, or set cwd")
+        }
         PathKind::BrokenLink(to) => {
             format!(
                 "the working directory {name} is a link to {}, which does not exist",

@@ -10,7 +10,6 @@ pub(crate) mod cgroups;
 pub(crate) mod children;
 pub(crate) mod explain;
 pub(crate) mod leftovers;
-mod mounts;
 pub(crate) mod spawner;
 pub(crate) mod tracker;
 pub(crate) mod tree;

@@ -11,19 +11,17 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use bellwether_base::exec::order::{Discarded, Program, SpawnOrder, StartStage};
-use bellwether_base::exec::{CALLER, NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
+use bellwether_base::exec::{CALLER, NICE_MAX, NO_HOME, OUTPUT_FILE, ProcessLimits, is_delivery};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
 use bellwether_sys::spawn::{
-    self, Containment, DirFallback, FileRole, Image, NewFile, SpawnReport, SpawnStep, Spawned,
-    StartError,
+    self, Containment, FileRole, Image, NewFile, SpawnReport, SpawnStep, Spawned, StartError,
 };
 use bellwether_sys::{clock, file, limits, signal, unix_socket};
 
 use super::caller::{CallerProcess, Profile};
 use super::children::Child;
-use super::mounts;
 use crate::policy::Policy;
 use crate::policy::users::JobUser;
 use crate::programs::LAUNCHER_PROGRAM;
@@ -127,19 +125,15 @@ impl Spawner {
         let program = words.first().map_or("", String::as_str);
         let paths = candidates(program, env.get("PATH").copied().unwrap_or(DEFAULT_PATH));
         let directory = order.cwd.as_deref().unwrap_or(&user.home);
+        // A request needs no directory, and a notification may be about this one.
+        let is_command = !is_delivery(order.run) && !order.program.sends_request();
+        let needs_home = is_command && !NO_HOME.contains(&&*user.home);
         Ok(Image {
             paths: c_strings(paths)?,
             words: c_strings(words)?,
             env: c_strings(env.iter().map(|(name, value)| format!("{name}={value}")))?,
             directory: CString::new(directory)?,
-            dir_fallback: match order.cwd {
-                Some(_) => DirFallback::Never,
-                // A request needs no directory, and a notification may be about this one.
-                None if is_delivery(order.run) || order.program.sends_request() => {
-                    DirFallback::Always
-                }
-                None => DirFallback::IfAbsent,
-            },
+            falls_back_to_root: order.cwd.is_none() && !needs_home,
             umask: JOB_UMASK,
             descriptors: self.descriptors,
             limits: limits_of(&order.extras.limits),
@@ -167,11 +161,6 @@ impl Spawner {
         let mut image = self
             .image(order, &user)
             .map_err(|error| SpawnError::from_io(StartStage::Refused, &error))?;
-        if image.dir_fallback == DirFallback::IfAbsent
-            && let Err(why) = mounts::check(&user.home)
-        {
-            return Err(SpawnError::with_message(StartStage::Directory, why));
-        }
         if let Err(why) = secrets.provide(order, &user, policy, &mut image.env) {
             return Err(SpawnError::with_message(StartStage::Refused, why));
         }
@@ -260,7 +249,7 @@ impl Spawner {
             words: c_strings(words).map_err(failed)?,
             env: c_strings([format!("PATH={DEFAULT_PATH}")]).map_err(failed)?,
             directory: c"/".into(),
-            dir_fallback: DirFallback::Never,
+            falls_back_to_root: false,
             umask: 0o077,
             descriptors: self.descriptors,
             limits: Vec::new(),

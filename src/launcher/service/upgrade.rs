@@ -17,7 +17,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::file::FileVersion;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
-use bellwether_sys::spawn::{DirFallback, Image, SpawnReport, Spawned, spawn};
+use bellwether_sys::spawn::{Image, SpawnReport, Spawned, spawn};
 use bellwether_sys::{clock, limits, signal};
 
 use super::Service;
@@ -170,7 +170,7 @@ impl Service {
             words: arguments(Resume::Check)?,
             env: Vec::new(),
             directory: c".".into(),
-            dir_fallback: DirFallback::Always,
+            falls_back_to_root: true,
             umask: 0o077,
             descriptors: limits::original_descriptors()?,
             limits: Vec::new(),

@@ -9,13 +9,11 @@
 //! are blocked until the last step of [`prepare`], so no handler of the parent runs in the child.
 
 use std::cell::Cell;
-use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
-use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 
-use super::image::{DirFallback, FAILED_CODE, FileRole, Image, SHELL, SpawnStep, StartError};
+use super::image::{FAILED_CODE, FileRole, Image, SHELL, SpawnStep, StartError};
 use crate::limits::{self, Resource};
 use crate::procfs::ProcessMark;
 use crate::{direct, null_terminated};
@@ -28,8 +26,6 @@ pub(super) struct ChildPlan {
     /// program gets it without the first element.
     shell_argv: Vec<Cell<*const c_char>>,
     envp: Vec<Cell<*const c_char>>,
-    /// The working directory, and then each directory above it.
-    ancestors: Vec<CString>,
     input: RawFd,
     output: RawFd,
     report: RawFd,
@@ -65,7 +61,6 @@ impl ChildPlan {
         Self {
             shell_argv,
             envp: null_terminated(&image.env).into_iter().map(Cell::new).collect(),
-            ancestors: ancestors_of(&image.directory),
             image,
             input,
             output,
@@ -74,13 +69,6 @@ impl ChildPlan {
             stack: Box::new_uninit_slice(STACK_BYTES / size_of::<StackLine>()),
         }
     }
-}
-
-/// `directory` without a trailing slash, and then each directory above it.
-fn ancestors_of(directory: &CStr) -> Vec<CString> {
-    let path = Path::new(OsStr::from_bytes(directory.to_bytes()));
-    let trimmed = path.components().as_path();
-    trimmed.ancestors().flat_map(|it| CString::new(it.as_os_str().as_bytes())).collect()
 }
 
 /// The stack of a child until its execve(2). Only one page, because a thousand children may start
@@ -284,12 +272,7 @@ pub(crate) fn close_above(last: RawFd) {
 
 fn change_directory(plan: &ChildPlan) -> Result<(), i32> {
     let Err(errno) = chdir(&plan.image.directory) else { return Ok(()) };
-    let falls_back = match plan.image.dir_fallback {
-        DirFallback::Always => true,
-        DirFallback::IfAbsent => probe_absence(&plan.ancestors, errno),
-        DirFallback::Never => false,
-    };
-    if falls_back { chdir(c"/") } else { Err(errno) }
+    if plan.image.falls_back_to_root { chdir(c"/") } else { Err(errno) }
 }
 
 fn chdir(directory: &CStr) -> Result<(), i32> {
@@ -297,50 +280,6 @@ fn chdir(directory: &CStr) -> Result<(), i32> {
     // SAFETY: reads a string that ends with NUL.
     unsafe { direct::call(libc::SYS_chdir, args) }?;
     Ok(())
-}
-
-/// Whether the first of `ancestors`, for which chdir(2) has failed with `errno`, certainly does not
-/// exist. One behind a broken link or below autofs may exist, and just be unavailable now.
-///
-/// The search changes the working directory. The caller then changes it again, or fails.
-fn probe_absence(ancestors: &[CString], mut errno: i32) -> bool {
-    for [directory, parent] in ancestors.array_windows() {
-        if errno == libc::ENOTDIR {
-            // A part of the path is not a directory.
-            return true;
-        }
-        if errno != libc::ENOENT || !has_no_entry(directory) {
-            return false;
-        }
-        match chdir(parent) {
-            Ok(()) => return !is_autofs(c"."),
-            Err(parent_errno) => errno = parent_errno,
-        }
-    }
-    // Each directory below the topmost ancestor is missing.
-    true
-}
-
-/// Whether not even a link or a mount point of autofs is at `path`. Follows neither of them.
-fn has_no_entry(path: &CStr) -> bool {
-    let mut target = [0_u8; 1];
-    let target_address = target.as_mut_ptr().expose_provenance();
-    let path_address = path.as_ptr().expose_provenance();
-    let args = [libc::AT_FDCWD as usize, path_address, target_address, target.len(), 0];
-    // SAFETY: reads a string that ends with NUL, and writes at most one byte to `target`.
-    let result = unsafe { direct::call(libc::SYS_readlinkat, args) };
-    result == Err(libc::ENOENT)
-}
-
-fn is_autofs(path: &CStr) -> bool {
-    const AUTOFS_SUPER_MAGIC: u64 = 0x0187;
-    // A `struct statfs`, which begins with the type of the file system.
-    let mut statfs = [0_u64; size_of::<libc::statfs>() / 8];
-    let args =
-        [path.as_ptr().expose_provenance(), statfs.as_mut_ptr().expose_provenance(), 0, 0, 0];
-    // SAFETY: reads a string that ends with NUL, and writes one statfs to `statfs`.
-    let _ = unsafe { direct::call(libc::SYS_statfs, args) };
-    statfs[0] == AUTOFS_SUPER_MAGIC
 }
 
 /// Tries the paths in order. Returns the most helpful errno if none of them can be executed.

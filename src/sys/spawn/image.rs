@@ -21,8 +21,8 @@ pub struct Image {
     pub env: Vec<CString>,
     /// The working directory.
     pub directory: CString,
-    /// When to use `/` because that directory cannot be entered.
-    pub dir_fallback: DirFallback,
+    /// Whether to use `/` if that directory cannot be entered. Otherwise the start fails.
+    pub falls_back_to_root: bool,
     /// Permission bits that new files do not get, umask(2).
     pub umask: u32,
     /// The limit on open descriptors.
@@ -60,17 +60,6 @@ pub enum FileRole {
     /// It waits for that, until the timeout of its socket. If the first path was taken, the string
     /// replaces the one at this position of its environment.
     Await(usize, CString),
-}
-
-/// When a child starts in `/` instead of its working directory.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DirFallback {
-    /// The start fails instead.
-    Never,
-    /// If there is no such directory, unless that is due to a broken link or to autofs.
-    IfAbsent,
-    /// After any error.
-    Always,
 }
 
 /// The step that failed.

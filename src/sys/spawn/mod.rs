@@ -21,7 +21,7 @@ use super::process::Pid;
 use super::{check, direct, file, retry, signal};
 pub(crate) use child::close_above;
 use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
-pub use image::{DirFallback, FileRole, Image, NewFile, SHELL, SpawnStep, StartError};
+pub use image::{FileRole, Image, NewFile, SHELL, SpawnStep, StartError};
 
 /// How the descendants of a child can be found later.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,6 +1,5 @@
 use std::ffi::{CStr, CString, c_int};
 use std::mem::MaybeUninit;
-use std::os::unix::ffi::OsStrExt;
 
 use super::child::{STACK_BYTES, STEPS, StackLine, encode_report};
 use super::*;
@@ -24,7 +23,7 @@ fn image(words: &[&str], paths: &[&str]) -> Image {
         words: texts(words),
         env: texts(&["A=1"]),
         directory: c"/".into(),
-        dir_fallback: DirFallback::Never,
+        falls_back_to_root: false,
         umask: 0o022,
         descriptors: limits::original_descriptors().unwrap(),
         limits: Vec::new(),
@@ -73,29 +72,11 @@ fn steps_that_fail_are_told_apart() {
 }
 
 #[test]
-fn a_directory_behind_a_broken_link_does_not_count_as_absent() {
-    let temp = tempfile::tempdir().unwrap();
-    std::os::unix::fs::symlink("/nowhere", temp.path().join("broken")).unwrap();
-    std::os::unix::fs::symlink("loop", temp.path().join("loop")).unwrap();
-    std::os::unix::fs::symlink(".", temp.path().join("link")).unwrap();
-    for (name, errno) in [
-        ("none", None),
-        ("none/a/b", None),
-        ("link/none", None),
-        ("/dev/null", None),
-        ("/dev/null/a", None),
-        ("broken", Some(libc::ENOENT)),
-        ("broken/", Some(libc::ENOENT)),
-        ("broken/a/b", Some(libc::ENOENT)),
-        ("loop", Some(libc::ELOOP)),
-    ] {
-        let directory = CString::new(temp.path().join(name).as_os_str().as_bytes()).unwrap();
-        let image = Image { directory, ..image(&["pwd"], &["/bin/pwd"]) };
-        let always = Image { dir_fallback: DirFallback::Always, ..image.clone() };
-        assert_eq!(run(&always), Ok("/\n".into()), "{name}");
-        let error = errno.map(|errno| StartError { step: SpawnStep::Directory, errno });
-        let wanted = error.map_or(Ok("/\n".into()), Err);
-        assert_eq!(run(&Image { dir_fallback: DirFallback::IfAbsent, ..image }), wanted, "{name}");
+fn a_child_starts_in_the_root_directory_only_if_it_may() {
+    for (directory, errno) in [(c"/no/such", libc::ENOENT), (c"/dev/null", libc::ENOTDIR)] {
+        let image = Image { directory: directory.into(), ..image(&["pwd"], &["/bin/pwd"]) };
+        assert_eq!(run(&image), Err(StartError { step: SpawnStep::Directory, errno }));
+        assert_eq!(run(&Image { falls_back_to_root: true, ..image }), Ok("/\n".into()));
     }
 }
 

@@ -1,4 +1,4 @@
-//! The working directory of a job whose user's home is missing, closed or not mounted.
+//! The working directory of a job whose user's home is missing or closed, or who has none.
 
 use super::demands::run_with;
 use super::text;
@@ -8,7 +8,7 @@ use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
 
-/// Each agent has its own /etc/passwd and /etc/fstab, in a mount namespace.
+/// Each agent has its own /etc/passwd, in a mount namespace.
 #[test]
 fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
     if !has(&[Need::Privileges]) {
@@ -23,25 +23,25 @@ fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
         fs::set_permissions(place(name), fs::Permissions::from_mode(mode)).expect("it is ours");
     }
     symlink(place("disk/ann"), place("link")).expect("a link");
-    fs::write(place("etc/fstab"), format!("none {dir}/disk tmpfs noauto\n")).expect("written");
-    let mount = format!("mount -t tmpfs none {dir}/disk");
     let rows = [
-        ("none", "true", Ok("/".to_owned())),
-        ("disk", &mount, Ok(format!("{dir}/disk"))),
-        ("disk/ann", &mount, Ok("/".to_owned())),
-        ("disk", "true", Err("of /etc/fstab is not mounted")),
-        ("disk/ann", "true", Err("of /etc/fstab is not mounted")),
-        ("link", "true", Err("which does not exist")),
-        ("closed", "true", Err("Permission denied")),
+        (format!("{dir}/disk"), Ok(format!("{dir}/disk"))),
+        ("/".into(), Ok("/".into())),
+        ("/nonexistent".into(), Ok("/".into())),
+        ("/dev/null".into(), Ok("/".into())),
+        (String::new(), Ok("/".into())),
+        (format!("{dir}/none"), Err("does not exist: create or mount it, or set cwd")),
+        (format!("{dir}/disk/ann"), Err("does not exist")),
+        (format!("{dir}/link"), Err("which does not exist")),
+        (format!("{dir}/closed"), Err("Permission denied")),
     ];
-    for (number, (home, before, wanted)) in rows.into_iter().enumerate() {
-        let account = format!("ann:x:{NOBODY}:{NOBODY}::{dir}/{home}:/bin/sh\n");
+    for (number, (home, wanted)) in rows.into_iter().enumerate() {
+        let account = format!("ann:x:{NOBODY}:{NOBODY}::{home}:/bin/sh\n");
         fs::write(place("etc/passwd"), account).expect("written");
         let data = place(&format!("data-{number}"));
         fs::create_dir(&data).expect("a directory");
         chown(&data, Some(NOBODY), Some(NOBODY)).expect("root gives it away");
         let script = format!(
-            "exec unshare -m sh -c '{before} && mount --bind {dir}/etc /etc && exec setpriv \
+            "exec unshare -m sh -c 'mount --bind {dir}/etc /etc && exec setpriv \
              --reuid {NOBODY} --regid {NOBODY} --clear-groups \"$@\"' sh \"$@\""
         );
         let agent = Agent::builder().program(place("bellwether")).through(&script);
@@ -52,7 +52,7 @@ fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
             Err(why) => {
                 let reason = text(&run, "reason");
                 assert_eq!(text(&run, "state"), "failed", "{home}: {run}");
-                assert!(reason.contains(&format!("\"{dir}/{home}\"")), "{reason}");
+                assert!(reason.contains(&format!("\"{home}\"")), "{reason}");
                 assert!(reason.contains(why), "{reason}");
             }
         }

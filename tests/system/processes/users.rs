@@ -19,7 +19,7 @@ pub(crate) const POLICY: &str =
 /// `toor` and `twin` are root and the agent's user under other names.
 pub(crate) const PASSWD: &str = "\
     root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n\
-    cronjob:x:6001:6001::/no/home:/bin/false\nalice:x:6002:6002::/var:/bin/bash\n\
+    cronjob:x:6001:6001::/nonexistent:/bin/false\nalice:x:6002:6002::/var:/bin/bash\n\
     bob:x:6003:6003::/usr:/bin/sh\ntoor:x:0:0::/:/bin/sh\ntwin:x:65534:6001::/:/bin/sh\n";
 pub(crate) const GROUP: &str = "\
     root:x:0:\nnogroup:x:65534:\nalice:x:6002:\nbob:x:6003:\ndisk:x:6100:alice\n\
@@ -99,7 +99,7 @@ fn each_job_has_exactly_the_rights_and_environment_of_its_user() {
     let all = all.lines().find_map(|line| line.strip_prefix("CapEff:\t")).expect("root has some");
     let none = "0000000000000000";
     for (user, name, uid, groups, home, at, rights) in [
-        ("", "cronjob", 6001, "6001", "/no/home", "/", none),
+        ("", "cronjob", 6001, "6001", "/nonexistent", "/", none),
         ("alice", "alice", 6002, "6002 6100 6101", "/var", "/var", none),
         ("root", "root", 0, "0", "/root", "/root", all),
     ] {

@@ -149,8 +149,16 @@ impl MigrationHost {
     ///
     /// # Errors
     /// If the run fails, or if it takes place on another host.
-    pub(super) fn try_user(&self, cx: &CliContext<'_>, user: &str) -> Result<(), Failure> {
-        let (name, job) = self.trial_job(user);
+    pub(super) fn try_user(
+        &self,
+        cx: &CliContext<'_>,
+        user: &str,
+        needs_home: bool,
+    ) -> Result<(), Failure> {
+        let (name, mut job) = self.trial_job(user);
+        if !needs_home {
+            job["cwd"] = "/".into();
+        }
         cx.client.send(ApiRequest::post("/v1/jobs").json(&job))?;
         let run = ApiRequest::post(&format!("{}/run?wait={TRIAL_TIMEOUT}", job_path(&name)));
         let runs = cx.client.fetch::<Vec<Execution<'static>>>(run);

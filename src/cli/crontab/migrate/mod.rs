@@ -99,7 +99,7 @@ pub(crate) fn cron(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     if new_jobs.clone().any(|job| job.definition.get("catchup").is_none()) {
         log::info!("{NO_CATCHUP}");
     }
-    let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
+    let users: BTreeSet<&str> = new_jobs.clone().map(|job| &*job.definition.user).collect();
     if !users.is_empty() {
         log::info!("{READABLE}");
         if let Some(warning) = host::selinux_warning(Path::new("/")) {
@@ -107,7 +107,9 @@ pub(crate) fn cron(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         }
     }
     for user in &users {
-        try_user(cx, &host, user).map_err(advise)?;
+        let mut own = new_jobs.clone().filter(|job| job.definition.user == *user);
+        let needs_home = own.any(|job| job.definition.get("cwd").is_none());
+        try_user(cx, &host, user, needs_home).map_err(advise)?;
         if let Some(warning) = host::expiry_warning(Path::new("/"), user) {
             log::warn!("{warning}");
         }
@@ -133,13 +135,18 @@ pub(crate) fn cron(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Tries a run as `user`. A dry run makes the checks that need no run.
-fn try_user(cx: &CliContext<'_>, host: &MigrationHost, user: &str) -> Result<(), Failure> {
+fn try_user(
+    cx: &CliContext<'_>,
+    host: &MigrationHost,
+    user: &str,
+    needs_home: bool,
+) -> Result<(), Failure> {
     let name = escape_control(user);
     let node = escape_control(&host.node);
     let (result, fails) = if cx.line.is_dry_run() {
         (host.check_user(cx, user), "would fail")
     } else {
-        (host.try_user(cx, user), "fails")
+        (host.try_user(cx, user, needs_home), "fails")
     };
     result.map_err(|mut failure| {
         let why = &failure.message;
