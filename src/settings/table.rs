@@ -388,8 +388,7 @@ settings! {
         .or("root")
         .help(
             "Stands for notify-mail while the settings name no recipient and the host has \
-             sendmail; none turns that off. It leaves out the lines of crontabs, which mail their \
-             output.",
+             sendmail; none turns that off.",
         );
     flag("notify-no-leader").or("false").help(
         "Whether a node without a vote reports that it has reached no leader for two minutes, or \

@@ -77,7 +77,7 @@ check "their modes" test "$(stat -c %a /srv/by-cron /srv/by-job | xargs)" = '600
 check "all is well" prints 'No job needs attention' bellwether status
 check "no mail" has_mails admin 0
 
-step "a failing job and a failing line each mail root once, and notify = none never"
+step "a failing job and a failing line each alert root once, and notify = none never"
 failing_job dump
 until_true 30 "root has the mail" has_mail admin dump
 run_fails dump
@@ -89,7 +89,7 @@ run_fails unheard
 run_fails line.shop.machine
 until_true $collected_s "root has the output" grep -x broken /var/mail/admin
 sleep $collected_s
-check "two mails" has_mails admin 2
+check "two alerts and the output" has_mails admin 3
 
 step "a reload applies a recipient, who hears of a failure in a pipe"
 agent=$(property bellwether MainPID)
@@ -101,7 +101,7 @@ check "nothing needs a restart" fails prints restart bellwether status
 run_fails archive
 check "the empty archive is not used" test -e /srv/dumps/shop.new -a ! -e /srv/dumps/shop.gz
 until_true 90 "Ann has the mail" grep 'pg_dump: command not found' /var/mail/ann
-check "root has no further one" has_mails admin 2
+check "root has no further one" has_mails admin 3
 check "the agent is the same" test "$(property bellwether MainPID)" = "$agent"
 
 step "without a named recipient, root hears that a typo keeps the agent from starting"

@@ -111,8 +111,12 @@ pub const CRONTAB_KEY: &str = "crontab";
 /// The key in which it has the fingerprint of the line.
 pub const LINE_KEY: &str = "crontab_line";
 
-/// The entry of `metadata` with which `migrate cron` marks a job that is like one of `cron-dir`.
+/// The entry of `metadata` with which `migrate cron` gives a job the recipients that the settings
+/// name.
 pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
+/// The entry that adds `default-notify-mail` to them. Jobs that were moved before 0.9.0 lack it. It
+/// is no other value of [`LIKE_CRON`], for which a leader of 0.8.0 would alert nobody.
+pub const DEFAULT_MAIL: (&str, &str) = ("crontab_default_mail", "yes");
 /// The entry that says that the other lines of its host rely on cron. Jobs that were moved before
 /// 0.6.0 lack it.
 pub const BESIDE_CRON: (&str, &str) = ("crontab_beside", "cron");
@@ -144,7 +148,7 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
 #[derive(Clone, Copy)]
 enum Inherited {
     All,
-    /// All but the fallback: the line of a crontab mails its output, and root would get two mails.
+    /// All but the fallback, for a moved line without [`DEFAULT_MAIL`].
     Chosen,
     /// Only those for Dkron's webhooks, because programs keep their records by them.
     EachRun,
@@ -163,10 +167,10 @@ impl Inherited {
         if !mails_only_output(own) {
             return Self::All;
         }
-        let mut spec = SpecReader::new(spec);
-        let metadata = spec.metadata().get();
-        let source = spec.source_file().get();
-        if is_marked_like_cron(&metadata) || !(source.is_empty() || source.ends_with(".conf")) {
+        let metadata = SpecReader::new(spec).metadata().get();
+        if metadata.contains_key(DEFAULT_MAIL.0) {
+            Self::All
+        } else if is_marked_like_cron(&metadata) {
             Self::Chosen
         } else if metadata.contains_key(CRONTAB_KEY) {
             // An old version has moved this line, and a false test in it still counts as a failure.
@@ -249,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fallback_is_only_for_jobs_that_mail_nobody_else() {
+    fn the_fallback_is_only_for_jobs_that_alert_nobody_else() {
         let defaults = [NotificationRule::default().into_fallback("root")];
         assert!(super::super::notify::addresses(&defaults[0].mail).is_err());
         let rule =
@@ -258,7 +262,7 @@ mod tests {
             (vec![], "root"),
             (vec![rule("", vec![])], ""),
             (vec![rule("ann", vec![NotificationKind::Failure])], "ann"),
-            (vec![rule("ann", vec![NotificationKind::Output])], "ann"),
+            (vec![rule("ann", vec![NotificationKind::Output])], "ann root"),
         ] {
             let spec = Spec { notify, source_file: "/d/a".into(), ..Spec::default() };
             let rules = rules(&spec.to_bytes(), &defaults);

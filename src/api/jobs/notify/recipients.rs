@@ -119,8 +119,9 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }
-    let is_moved_line = is_marked_like_cron(&spec.metadata) && mails_only_output(&spec.notify);
-    if is_moved_line && !has_chosen_recipient(view) {
+    if is_marked_like_cron(&spec.metadata)
+        && mails_only_output(&rules(&spec.to_bytes(), view.notification_rules))
+    {
         let what = "notify: has only the event output, so a failure without output reaches nobody";
         warnings.push(format!("{what}; {NAME_RECIPIENT}"));
     }

@@ -12,7 +12,9 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
-use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LIKE_CRON, LINE_KEY};
+use bellwether_job::fields::recipient::{
+    BESIDE_CRON, CRONTAB_KEY, DEFAULT_MAIL, LIKE_CRON, LINE_KEY,
+};
 use bellwether_job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_job::spec::split_tag;
 use bellwether_sys::signal::{self, Blocked};
@@ -167,6 +169,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
                 (format!("metadata.{CRONTAB_KEY}"), self.origin()),
                 (format!("metadata.{LINE_KEY}"), fingerprint.clone()),
                 (format!("metadata.{}", LIKE_CRON.0), LIKE_CRON.1.into()),
+                (format!("metadata.{}", DEFAULT_MAIL.0), DEFAULT_MAIL.1.into()),
                 (format!("metadata.{}", BESIDE_CRON.0), BESIDE_CRON.1.into()),
                 ("disabled".into(), "true".into()),
                 ("disabled_reason".into(), STAGED.into()),
