@@ -158,8 +158,8 @@ impl<'a> Import<'a> {
             None => {
                 "# 3. Only then put this file into /etc/bellwether/jobs.d as NAME.conf, and run:\n\
                  #      systemctl reload bellwether\n\
-                 # There the jobs run on that host. With job apply they would run on any one\n\
-                 # node; import them with --node for that.\n"
+                 # There the jobs run on that host. For job apply, import them with --node,\n\
+                 # or they may run on other nodes.\n"
             }
         };
         text + "# A job without timezone gets the zone of the agent, not that of systemd.\n\n"
@@ -246,9 +246,8 @@ impl<'a> Import<'a> {
             job.set("displayname", shortened(&description, DISPLAYNAME_MAX_BYTES).trim());
         }
         job.set("unit", timer.service.to_string());
-        match self.host.node {
-            Some(node) => job.set("tags.node", node),
-            None => job.set("run_on", "any"),
+        if let Some(node) = self.host.node {
+            job.set("tags.node", node);
         }
         job.set("concurrency", if timer.makes_up_overlap() { "queue" } else { "forbid" });
         job

@@ -709,3 +709,29 @@ fn the_recipe_for_git_reports_changes_keeps_suspensions_and_can_empty_the_set() 
     assert_eq!(apply("--delete-up-to 2"), "b removed, a removed");
     assert_eq!(apply("--delete-up-to 2"), "");
 }
+
+#[test]
+fn a_new_job_of_a_file_cannot_ask_for_one_node_of_the_cluster() {
+    let etc = Etc::new();
+    let agent = etc.agent(Agent::builder().flag("--node-name", "n1")).start();
+    let advice = ["run_on", "remove the key", "job apply"];
+    for (name, keys, is_refused) in [
+        ("any", "command = true\nrun_on = any", true),
+        ("one", "command = true\nrun_on = 1", true),
+        ("all", "command = true\nrun_on = all", false),
+        ("timer", "unit = a.service\nrun_on = any", false),
+    ] {
+        etc.write("jobs.d/a.conf", &format!("[{name}]\nschedule = @yearly\n{keys}\n"));
+        let said = if is_refused { &advice[..] } else { &[] };
+        for command in ["bellwether job check --jobs-dir jobs.d/a.conf", "reload"] {
+            etc.run(Some(&agent), command, is_refused.into(), said);
+        }
+        agent.get(&format!("/v1/jobs/{name}.n1")).expect(if is_refused { 404 } else { 200 });
+    }
+
+    // The key is not stored, so this is the job that an earlier version has made of it.
+    for keys in ["schedule = @yearly", "schedule = @yearly\nrun_on = any"] {
+        etc.write("jobs.d/a.conf", &format!("[old]\ncommand = echo ran\n{keys}\n"));
+        etc.run(Some(&agent), "reload; bellwether run -f old.n1", 0, &["ran"]);
+    }
+}

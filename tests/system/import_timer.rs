@@ -199,8 +199,8 @@ fn the_example_of_the_manual_is_what_the_command_prints() {
 }
 
 #[test]
-fn applied_jobs_never_run_on_each_node() {
-    let agent = Agent::start();
+fn applied_jobs_run_on_one_node_by_default() {
+    let agent = Agent::builder().env(crate::common::DEFAULT_RUN_ON, "").start();
     let host = Host::with(&[]);
     for args in ["a-b", "--node db1 a-b"] {
         host.import(args);

@@ -99,6 +99,8 @@ impl Source {
         let ValidJob { mut spec, warnings, traps, command_trap, .. } =
             draft.finish(None, Mode::Replace, None, &context)?;
         check_keys(&spec)?;
+        // Not among those keys, because stored jobs have come from such files.
+        let command_trap = command_trap.or_else(|| promises_one_node(&spec));
         for name in [&mut spec.name, &mut spec.parent_job, &mut spec.lock] {
             if !name.is_empty() {
                 *name = format!("{name}.{}", self.node);
@@ -177,6 +179,19 @@ fn check_keys(spec: &Spec) -> Result<(), DefinitionError> {
     let why = "a file of a node can name only mail, because the leader would run programs and \
                call webhooks; put these into the settings of the servers";
     Err(DefinitionError::new("notify", why))
+}
+
+/// The error for a `run_on` that a file on several nodes would not keep. A unit belongs to its host
+/// anyway, and `import timer` has written the key for it up to 0.8.0.
+fn promises_one_node(spec: &Spec) -> Option<DefinitionError> {
+    let why = "each node that has this file runs the job; remove the key, or to choose among the \
+               nodes of the cluster, store the job with job apply";
+    match spec.run_on {
+        RunOn::Any | RunOn::Count(_) if spec.unit.is_empty() => {
+            Some(DefinitionError::new("run_on", why))
+        }
+        RunOn::Any | RunOn::Count(_) | RunOn::All | RunOn::Parent => None,
+    }
 }
 
 /// What is wrong with `jobs` together, each with the position of its job: a name that occurs twice,
