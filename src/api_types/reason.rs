@@ -407,6 +407,10 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(_) if ending.is_late_success() => {
             "it had been given up as lost before its node reported the success".into()
         }
+        Some(_) if ending.is_lost_in_reboot() => {
+            "its host has rebooted, perhaps after a power failure, so nobody knows how it ended"
+                .into()
+        }
         Some(Reason::DeadlinePassed) => of_end(AbnormalEnd::DeadlinePassed),
         Some(Reason::FullNode(limit)) => of_full_node(limit),
         Some(Reason::FullReceiver) => {

@@ -4,7 +4,7 @@
 
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, variants};
 use bellwether_base::exec::order::{OutputTail, Process};
-use bellwether_base::ident::{Epoch, Instance, RunId};
+use bellwether_base::ident::{BootId, Epoch, Instance, RunId};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::UNSYNCED_KIND;
 
@@ -13,6 +13,9 @@ use crate::store::Ending;
 
 /// The version of the payloads. It is written next to the kind.
 pub const SCHEMA: u16 = 1;
+
+/// Stands for the launcher of a run from before the last boot of the host.
+pub(super) const BEFORE_BOOT: Instance = Instance(u64::MAX);
 
 /// One record of the runs log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,6 +67,23 @@ variants!(RunsRecord "kind" {
 });
 
 impl RunsRecord {
+    /// Notes whether a reboot has ended the open run of this record. `is_earlier` tells that for
+    /// the boot of a process. A power failure can lose the process, and then only `is_log_earlier`
+    /// is known: whether the whole log was written before this boot.
+    pub fn note_reboot(&mut self, is_earlier: &dyn Fn(BootId) -> bool, is_log_earlier: bool) {
+        match self {
+            Self::Accepted { instance, .. } if is_log_earlier => *instance = BEFORE_BOOT,
+            Self::Spawned { instance, process, .. } if is_earlier(process.boot) => {
+                *instance = BEFORE_BOOT;
+            }
+            Self::Epoch(_)
+            | Self::Accepted { .. }
+            | Self::Spawned { .. }
+            | Self::Exited { .. }
+            | Self::Forgotten { .. } => {}
+        }
+    }
+
     /// Whether the runs log syncs for this record.
     pub fn needs_sync(&self) -> bool {
         self.kind() != UNSYNCED_KIND
@@ -92,7 +112,7 @@ impl RunsRecord {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::ident::{BootId, Index, NodeId};
+    use bellwether_base::ident::{Index, NodeId};
 
     use super::*;
     use crate::store::{FinalState, Reason};

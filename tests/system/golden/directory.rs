@@ -189,6 +189,11 @@ fn what_a_killed_node_had_begun_ends_as_it_would_have() {
                 // Released versions do not name the failure before a retry that did not start.
                 let failure = "it exited with status 1; its retry did not start: ";
                 let reason = (baseline.rewrite_reason)(reason.trim_start_matches(failure));
+                // Whether the directory is from an earlier boot depends on the host of this test.
+                let reason = reason.replace(
+                    "its host has rebooted, perhaps after a power failure",
+                    "the launcher that held the process died",
+                );
                 // A step is claimed only now, so its ID depends on the order of the two chains.
                 let is_new = has_chains && run["trigger"] == "parent";
                 let id = if is_new { "new".to_owned() } else { id.to_string() };

@@ -305,10 +305,11 @@ fn kill_launcher(when: &str) {
             let path = format!("/v1/jobs/job-{number}/executions/{}/output", text(run, "id"));
             let output = agent.get(&path).expect(200).text();
             let unknown = "bellwether: output may be missing: the launcher has ended\n";
-            let without = if text(run, "state") == "lost" { "" } else { unknown };
-            assert!([without, "begun\n"].contains(&&*output), "{output:?}: {run}");
+            let note = if text(run, "state") == "lost" { unknown } else { "" };
+            let begun = format!("begun\n{note}");
+            assert!([unknown, &begun].contains(&&*output), "{output:?}: {run}");
             match text(run, "state") {
-                "succeeded" | "lost" => with_output += usize::from(output == "begun\n"),
+                "succeeded" | "lost" => with_output += usize::from(output == begun),
                 // It has printed after the death of its reader.
                 "failed" => assert_eq!(run["signal"], libc::SIGPIPE, "{run}"),
                 other => panic!("{other}: {run}"),

@@ -13,6 +13,7 @@ mod links;
 mod own;
 mod process_attributes;
 pub(crate) mod programs;
+mod reboots;
 mod requests;
 mod secrets;
 mod success_codes;

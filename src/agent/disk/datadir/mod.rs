@@ -11,15 +11,16 @@ use std::fmt;
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use log::warn;
 
 use bellwether_base::ident::{Boot, ClusterId, NodeId, StoreId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Mono, Wall};
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::{
-    Blocks, DirectoryOwner, Hard, HardFile, Journal, JournalSettings, OpenError, RunsLog,
-    SEGMENT_BYTES_DEFAULT, Storage, StorageError, TAILS_MAX_BYTES, WriteError,
+    Blocks, DirectoryOwner, Hard, HardFile, Journal, JournalSettings, OpenError, RUNS_FILE,
+    RunsLog, SEGMENT_BYTES_DEFAULT, Storage, StorageError, TAILS_MAX_BYTES, WriteError,
 };
 use bellwether_consensus::mesh::Beginning;
 use bellwether_consensus::mesh::genesis::Genesis;
@@ -27,6 +28,7 @@ use bellwether_node::{DirectoryIdentity, RecoveredData};
 use bellwether_scheduler::run::runs_log::RunsRecord;
 use bellwether_scheduler::store::Replay;
 use bellwether_settings::DiskBudget;
+use bellwether_sys::clock::UNKNOWN_BOOT;
 use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{clock, random, service};
 
@@ -224,14 +226,28 @@ fn open_locked(dir: Dir, lock: File, birth: Birth) -> Result<OpenDirectory, Boot
     let drawn = draw().map_err(|error| BootError::Directory("draw numbers for", error))?;
     let full = |error: BootError| if error.is_full() { BootError::Full } else { error };
     let budget = budget::find(&dir);
+    let is_log_earlier = is_from_before_boot(&dir, RUNS_FILE);
     let mut storage = storage(&dir).map_err(full)?;
     let contents = read_or_release_ballast(&mut storage, |storage| {
         let identity = init::identity(storage, birth, &drawn)?;
         read(storage, identity, budget)
     })?;
     budget::store(&dir, budget);
-    let DirectoryContents { files, found, warnings } = contents;
+    let DirectoryContents { files, mut found, warnings } = contents;
+    let boot = clock::boot_id().unwrap_or(UNKNOWN_BOOT);
+    let is_earlier = |other| other != boot && ![other, boot].contains(&UNKNOWN_BOOT);
+    for record in &mut found.runs {
+        record.note_reboot(&is_earlier, is_log_earlier);
+    }
     Ok(OpenDirectory { dir, lock, files: files.on(storage), found, budget, warnings })
+}
+
+/// Whether the file `name` was last written before this host has booted.
+fn is_from_before_boot(dir: &Dir, name: &str) -> bool {
+    let Ok(Some(file)) = dir.metadata(name) else { return false };
+    let now = clock::now();
+    let age_ms = now.wall.ms_since(Wall(file.modified_s.saturating_mul(1_000)));
+    u64::try_from(age_ms).is_ok_and(|age_ms| Mono(0) + Duration::from_millis(age_ms) > now.mono)
 }
 
 fn storage(dir: &Dir) -> Result<FileStorage, BootError> {

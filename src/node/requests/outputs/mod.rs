@@ -15,7 +15,7 @@ use bellwether_base::ident::{Index, NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_http::{Body, Response};
 use bellwether_scheduler::run::launch::node_name;
-use bellwether_scheduler::store::{Execution, FinalState, RunState, State};
+use bellwether_scheduler::store::{Ending, Execution, FinalState, Reason, RunState, State};
 
 use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, Produced};
@@ -56,6 +56,8 @@ struct RunOutputEnd {
     tail: Vec<u8>,
     /// Whether the run may have printed more, because nobody knows how it has ended.
     is_unsure: bool,
+    /// Why output may have been lost before it was on the disk.
+    why_lost: Option<&'static str>,
 }
 
 impl RunOutputEnd {
@@ -115,7 +117,15 @@ impl Responder<'_> {
             ReaderStep::Here(None) => Produced::Cut,
             ReaderStep::Here(Some(part)) => {
                 buf.extend_from_slice(&part);
-                if reader.text.is_complete() { Produced::Done } else { Produced::More }
+                if !reader.text.is_complete() {
+                    return Produced::More;
+                }
+                if reader.wanted.may_explain()
+                    && let Some(RunOutputEnd { why_lost: Some(why), .. }) = reader.end
+                {
+                    reader.text.note(&format!("bellwether: output may be missing: {why}"), buf);
+                }
+                Produced::Done
             }
             ReaderStep::Idle => {
                 self.read_on(id);
@@ -201,9 +211,15 @@ impl Responder<'_> {
                     total: ending.output_bytes,
                     tail: Vec::new(),
                     is_unsure: ending.end == FinalState::Lost,
+                    why_lost: why_output_is_lost(&ending),
                 }),
                 // The history no longer has the run.
-                None => Some(RunOutputEnd { total: 0, tail: Vec::new(), is_unsure: true }),
+                None => Some(RunOutputEnd {
+                    total: 0,
+                    tail: Vec::new(),
+                    is_unsure: true,
+                    why_lost: None,
+                }),
             };
             if let Some(execution) = execution.filter(Execution::may_have_output) {
                 reader.step = ReaderStep::ReadsEnd;
@@ -368,6 +384,16 @@ impl OutputReader {
         }
         self.text.end_at(self.text.next());
         Some(text)
+    }
+}
+
+fn why_output_is_lost(ending: &Ending) -> Option<&'static str> {
+    if ending.is_lost_in_reboot() {
+        Some("the host has rebooted")
+    } else if ending.reason == Some(Reason::LauncherGone) {
+        Some("the launcher has ended")
+    } else {
+        None
     }
 }
 

@@ -48,12 +48,19 @@ impl OutputText {
     pub(super) fn skip_to(&mut self, offset: u64, out: &mut Vec<u8>) {
         let missing = offset.min(self.end).saturating_sub(self.next);
         if missing > 0 {
-            let line = if self.is_in_line { "\n" } else { "" };
-            let text = format!("{line}[{missing} bytes of the output are not kept]\n");
-            out.extend_from_slice(text.as_bytes());
+            self.note(&format!("[{missing} bytes of the output are not kept]"), out);
             self.next += missing;
-            self.is_in_line = false;
         }
+    }
+
+    /// Appends `line`, which is no output, as a line of its own.
+    pub(super) fn note(&mut self, line: &str, out: &mut Vec<u8>) {
+        if self.is_in_line {
+            out.push(b'\n');
+        }
+        out.extend_from_slice(line.as_bytes());
+        out.push(b'\n');
+        self.is_in_line = false;
     }
 }
 

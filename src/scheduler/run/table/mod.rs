@@ -20,7 +20,7 @@ use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::Wall;
 
 use super::rules;
-use super::runs_log::RunsRecord;
+use super::runs_log::{BEFORE_BOOT, RunsRecord};
 use super::session::RunReport;
 use crate::store::{Ending, FinalState, Reason};
 
@@ -185,6 +185,7 @@ fn requested(run: RunId, requested: Instance, event: RunEvent, now: Wall) -> Tra
     match event {
         RunEvent::Unlisted(launcher) if launcher.instance == Some(requested) => never_started(run),
         RunEvent::Unlisted(_) if !rules::lost_run_stays_lost() => never_started(run),
+        RunEvent::Unlisted(_) if requested == BEFORE_BOOT => lost_in_reboot(run, now, now),
         RunEvent::Unlisted(_) => lost(run, Reason::LauncherGone, now, now),
         RunEvent::Listed(ListedRun::Running(process, started)) => {
             let record = RunsRecord::Spawned { run, instance: requested, process, started };
@@ -229,6 +230,7 @@ fn running(
         RunEvent::Unlisted(launcher) if launcher.instance == Some(instance) => {
             lost(run, Reason::Untraceable, started, now)
         }
+        RunEvent::Unlisted(_) if instance == BEFORE_BOOT => lost_in_reboot(run, started, now),
         RunEvent::Unlisted(_) => {
             let phase = RunPhase::Orphaned(process, started, EndCause::Own);
             (Some(phase), vec![WorkerTask::Watch(run, process)])
@@ -369,6 +371,10 @@ fn ended_abnormally(run: RunId, exit: Exit, how: AbnormalEnd) -> Transition {
 fn lost(run: RunId, reason: Reason, started: Wall, now: Wall) -> Transition {
     let ending = Ending { started, ..Ending::decided(FinalState::Lost, reason, now) };
     end(run, ending, Vec::new())
+}
+
+fn lost_in_reboot(run: RunId, started: Wall, now: Wall) -> Transition {
+    lost(run, Reason::abnormal_end(AbnormalEnd::Shutdown), started, now)
 }
 
 fn never_started(run: RunId) -> Transition {

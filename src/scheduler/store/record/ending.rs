@@ -229,6 +229,11 @@ impl Ending {
         self.reason == Some(Reason::abnormal_end(AbnormalEnd::Shutdown))
     }
 
+    /// Whether the host went down without a shutdown, as at a power failure.
+    pub fn is_lost_in_reboot(&self) -> bool {
+        self.end == FinalState::Lost && self.is_shutdown()
+    }
+
     /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the
     /// run was killed, has timed out or is lost.
     pub fn own_exit_code(&self) -> Option<i32> {
