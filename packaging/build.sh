@@ -137,6 +137,7 @@ stage() {
         warn "the program needs glibc $glibc, not $glibc_max: build on Debian 12, or set GLIBC_MAX"
         exit 1
     fi
+    install -m 755 packaging/give-back.sh "$stage/usr/share/bellwether/give-back"
     sh packaging/install-docs.sh "$doc"
     find "$stage/usr/share/man" -type f -exec gzip -9n {} +
     gzip -9n <CHANGELOG.md >"$doc/changelog.gz"

@@ -66,48 +66,7 @@ fi
 
 %preun
 if [ $1 -eq 0 ]; then
-    crontabs=$(grep -Rls -D skip '^#bellwether ' /etc/crontab /etc/cron.d /var/spool/cron || :)
-    if [ -n "$crontabs" ]; then
-        printf '%%s\n' "bellwether: warning: the lines that were moved from these crontabs no longer run:" \
-            "$crontabs" "To give them back to cron, install bellwether again and run:" \
-            "bellwether migrate cron --all --undo" \
-            "If you remove '#bellwether NAME TIME ' from each line instead, a later installation" \
-            "runs the lines a second time until you delete their jobs." >&2
-    fi
-    files=$(find /etc/bellwether/jobs.d /etc/bellwether/cron.d -mindepth 1 -maxdepth 1 2>/dev/null || :)
-    if [ -n "$files" ]; then
-        printf '%%s\n' "bellwether: warning: the jobs of these files no longer run:" "$files" >&2
-    fi
-    if answer=$(timeout 10 bellwether api --addr /run/bellwether/api.sock '/v1/jobs?fields=unit' 2>/dev/null); then
-        units=$(printf '%%s\n' "$answer" | grep -o '"unit":"[^"][^"]*' | cut -d '"' -f 4 | tr -s '\134' | sort -u)
-    else
-        units=
-        if policy=$(grep -s '^[[:space:]]*units[[:space:]]*=' /etc/bellwether/launcher.conf); then
-            printf '%%s\n' "bellwether: warning: no job starts these units of the policy any more:" "$policy" \
-                "Enable the timers again that jobs have taken over, see 'Hand over' in timers.md." >&2
-        fi
-    fi
-    if [ -n "$units" ]; then
-        printf '%%s\n' "bellwether: warning: no job starts these units on this host any more:" "$units" >&2
-        # A timer may name any unit, but a masked one does not tell which.
-        installed=$(systemctl list-unit-files --no-legend '*.timer') || :
-        timers=$({
-            printf '%%s\n' "$installed" | cut -d ' ' -f 1 | grep -v -e '@\.timer$' -e '^$'
-            printf '%%s\n' "$units" | sed 's/\.service$/.timer/'
-        } | sort -u | while read -r timer; do
-            state=$(systemctl show -p LoadState -p ActiveState -p Unit -- "$timer") || continue
-            case $state in *LoadState=not-found* | *ActiveState=active*) continue ;; esac
-            unit=$(printf '%%s\n' "$state" | sed -n 's/^Unit=//p')
-            if printf '%%s\n' "$units" | grep -qFx -- "${unit:-${timer%%.timer}.service}"; then
-                printf '%%s\n' "$timer"
-            fi
-        done)
-        if [ -n "$timers" ]; then
-            printf '%%s\n' "These timers of theirs are off:" "$timers" \
-                "To enable one again, without repeating its last run:" \
-                "touch /var/lib/systemd/timers/stamp-TIMER && systemctl unmask TIMER && systemctl enable --now TIMER" >&2
-        fi
-    fi
+    /usr/share/bellwether/give-back || :
 fi
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
     # The agent first: the launcher then remembers how its jobs ended.

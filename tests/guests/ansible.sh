@@ -124,7 +124,7 @@ step "removing the package names what no longer runs, and a purge keeps the file
 echo '#bellwether a 2026-01-01T00:00:15Z @daily root true' >/opt/moved
 ln -s /opt/moved /etc/cron.d/moved
 dpkg -r bellwether >/tmp/removed 2>&1
-check "the crontab" grep -Fx /etc/cron.d/moved /tmp/removed
+check "the crontab" grep -F /etc/cron.d/moved /tmp/removed
 check "the file" grep -Fx /etc/bellwether/jobs.d/other.conf /tmp/removed
 check "purge" dpkg --purge bellwether
 check "only the file is left" \

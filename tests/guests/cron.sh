@@ -136,4 +136,13 @@ check "the repetition" prints 'Enabled 2 jobs' runuser -u alice -- bellwether mi
 until_true 30 "the jobs catch up" has_run "$before"
 next_minute
 once_per_minute
+
+step "removing the package gives the lines back, and a new installation runs none twice"
+check "remove" dpkg -r bellwether
+check "the crontabs are as before" diff /tmp/before <(crontabs)
+next_minute
+check "install" dpkg -i new.deb
+next_minute
+once_per_minute
+check "the jobs are kept" test -n "$(bellwether jobs -o name)"
 step "passed"

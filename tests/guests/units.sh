@@ -127,23 +127,26 @@ missing() {
 }
 
 removal() {
-    step "removing the package names the units of jobs, and their timers that are off"
-    local name recipe
+    step "removing the package starts the timers of jobs, and names the units that have none"
+    local name
     printf '%s\n' '[Timer]' OnCalendar=yearly Unit=t-simple.service >$units/nightly.timer
-    printf '%s\n' '[Timer]' OnCalendar=yearly >$units/t-echo@.timer
     systemctl mask --quiet man-db.timer
     systemctl disable --quiet --now fstrim.timer
+    for name in logrotate man-db t-simple t-quiet; do
+        check "the job of $name" bellwether api /v1/jobs \
+            -d "{\"name\": \"yearly-$name\", \"schedule\": \"@yearly\", \"unit\": \"$name.service\"}"
+    done
     define backup backup.service
     dpkg -r bellwether >/tmp/removed 2>&1 || fail "remove: $(</tmp/removed)"
-    for name in logrotate backup 't-echo@a\x2db'; do
-        check "the unit $name" grep -Fx "$name.service" /tmp/removed
+    for name in logrotate man-db nightly; do
+        check "$name.timer is back" systemctl is-active "$name.timer"
     done
-    check "neither an active timer nor that of another unit" diff <(grep '\.timer$' /tmp/removed) \
-        <(printf '%s.timer\n' logrotate man-db nightly 't-echo@a\x2db')
-    recipe=$(grep 'enable --now TIMER' /tmp/removed)
-    check "the recipe" sh -ec "${recipe//TIMER/man-db.timer}"
-    check "the timer is back" systemctl is-active man-db.timer
+    check "no run is repeated" is_idle logrotate
+    check "another timer stays off" fails systemctl is-active fstrim.timer
+    check "a unit without a timer" grep -F 'nothing will start t-quiet.service' /tmp/removed
     check "install" dpkg -i new.deb
+    until_true 20 "the agent is ready" bellwether status --quiet
+    check "the job stays disabled" prints 'has taken over' bellwether api /v1/jobs/yearly-man-db
     check "stop" systemctl stop bellwether
     check "without an agent, the policy is named" prints 'units = logrotate.service' dpkg -r bellwether
 }

@@ -237,6 +237,10 @@ impl AgentEndpoint {
     fn at(address: impl Into<String>) -> Self {
         Self { address: address.into(), certificate: None }
     }
+
+    pub(super) fn is_socket(&self) -> bool {
+        matches!(Address::parse(&self.address), Ok(Address::Socket(_)))
+    }
 }
 
 impl fmt::Display for AgentEndpoint {

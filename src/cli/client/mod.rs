@@ -186,6 +186,11 @@ impl<'a> ApiClient<'a> {
         self.connect(timeout)
     }
 
+    /// Whether the agent that has responded is certainly on this host.
+    pub(super) fn is_local(&self) -> bool {
+        self.endpoint.get().is_some_and(AgentEndpoint::is_socket)
+    }
+
     /// Says once if the server has responded without its leader.
     fn warn_if_stale(&self, response: &ClientResponse) {
         let Some(code) = response.field(STALE_FIELD) else { return };

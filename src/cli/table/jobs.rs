@@ -742,6 +742,11 @@ each other. To replace an earlier import, use job apply with --set and --prune."
                  or old variables, and exits with 1 if there is one.",
             ),
             Opt::flag("undo").help("Gives the lines back to cron, and deletes their jobs."),
+            Opt::flag("uninstall").excludes("undo").help(
+                "Does what the removal of the package does: gives back the enabled lines that no \
+                 other node can run, and disables their jobs, which keep their history. With \
+                 --all, it does the same for the timers of systemd.",
+            ),
             Opt::value("node", "NODE").kind(Kind::NODE).help(
                 "The name of this host in the cluster. Default: that of the agent at --addr.",
             ),

@@ -175,6 +175,139 @@ fn a_moved_line_that_fails_without_output_alerts_the_recipients_in_the_settings(
 }
 
 #[test]
+fn a_failed_line_alerts_root_by_default_unless_it_is_silenced_or_was_moved_earlier() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mails = dir.path().join("mails");
+    let script = format!("#!/bin/sh\n/bin/cat >>'{}'\n", mails.display());
+    write_program(&dir.path().join("sendmail"), &script);
+    let agent = Agent::builder().flag("--node-name", "n1").flag("--default-notify-mail", "root");
+    let agent = agent.env("PATH", &format!("{}:/usr/bin:/bin", dir.path().display()));
+    let host = Host { agent: agent.start() };
+    write_program(&host.file("crontab"), CRONTAB_PROGRAM);
+    let table = "# Name: earlier\n@yearly exit 2\n# Name: idle\n@yearly [ -d /nowhere ] && false\n\
+                 # Name: heard\n@yearly false\nMAILTO=\"\"\n# Name: quiet\n@yearly exit 3\n";
+    fs::write(host.file("table"), table).expect("room");
+    check_command(&mut host.migrate(&[]), 0, &["Moved 4 lines"], &[]);
+    let job = |name: &str| format!("{name}.{}.n1", own_name());
+    let path = format!("/v1/jobs/{}", job("earlier"));
+    let mut earlier = host.agent.unix().get(&path).json();
+    earlier["metadata"].as_object_mut().expect("an object").remove("crontab_default_mail");
+    host.agent.unix().post("/v1/jobs", earlier).expect(201);
+    for (name, code) in [("earlier", 2), ("idle", 199), ("quiet", 3), ("heard", 1)] {
+        super::check(&host.agent, &["run", &job(name), "-f"], code, &[], &[]);
+    }
+    let read = || fs::read_to_string(&mails).ok().filter(|text| text.contains(&job("heard")));
+    let text = wait_until(DEADLINE, "the alert", read);
+    assert!(text.contains("To: root"), "{text}");
+    assert!(["earlier", "idle", "quiet"].iter().all(|it| !text.contains(&job(it))), "{text}");
+}
+
+#[test]
+fn a_removal_gives_back_the_enabled_lines_of_this_node_and_keeps_their_history() {
+    let host = Host::new();
+    let line = |name: &str| format!("# Name: {name}\n0 3 1 1 * echo {name}\n");
+    let names = ["edited", "elsewhere", "gone", "off", "plain"];
+    fs::write(host.file("table"), names.map(line).concat()).expect("room");
+    check_command(&mut host.migrate(&[]), 0, &["Moved 5 lines"], &[]);
+    let job = |name: &str| format!("{name}.{}.n1", own_name());
+    let path = |name: &str| format!("/v1/jobs/{}", job(name));
+    let api = host.agent.unix();
+    super::check(&host.agent, &["run", &job("plain"), "-f"], 0, &[], &[]);
+    api.patch(&path("edited"), json!({"command": "echo other"})).expect(201);
+    api.patch(&path("elsewhere"), json!({"tags": {"node": "n2"}})).expect(201);
+    api.delete(&path("gone"), "").expect(200);
+    api.post(&format!("{}/disable", path("off")), "").expect(200);
+    let in_cron = || names.map(|name| host.table().contains(&line(name)));
+    let enabled = || host.jobs().iter().map(|job| job["disabled"] == false).collect::<Vec<_>>();
+    let rest = [
+        format!("runs as it is written, but the job {} was edited", job("edited")),
+        format!("stays a comment: the job {} is not only for this node", job("elsewhere")),
+        format!("stays a comment: the job {} is gone", job("gone")),
+        format!("stays a comment: the job {} is disabled", job("off")),
+    ];
+    let rest = rest.each_ref().map(String::as_str);
+
+    check_command(&mut host.migrate(&["--uninstall", "--dry-run"]), 0, &["would move 2"], &rest);
+    assert_eq!((in_cron(), enabled()), ([false; 5], vec![true, true, false, true]));
+    for (out, err) in [(&["Moved 2 lines back"][..], &rest[..]), (&[], &rest[1..])] {
+        check_command(&mut host.migrate(&["--uninstall"]), 0, out, err);
+        assert_eq!(in_cron(), [true, false, false, false, true]);
+        assert_eq!(enabled(), [false, true, false, false]);
+    }
+
+    check_command(&mut host.migrate(&[]), 0, &["Moved 2 lines"], &[]);
+    assert_eq!((in_cron(), enabled()), ([false; 5], vec![true, true, false, true]));
+    assert_eq!(api.get(&path("plain")).json()["success_count"], 1);
+}
+
+/// Notes its calls that change something, and knows the timers in the file `timers`.
+const SYSTEMCTL_PROGRAM: &str = r#"#!/bin/sh
+cd "${0%/*}"
+case $* in
+list-unit-files*) sed -n 's/^Id=\(.*\)/\1 disabled enabled/p' timers ;;
+show*) cat timers ;;
+*) echo "${0##*/} $*" >>calls; case $* in enable*broken*) echo refused >&2; exit 1 ;; esac ;;
+esac
+"#;
+
+#[test]
+fn a_removal_starts_the_timers_of_the_enabled_jobs_of_this_node() {
+    if !has(&[Need::Root]) {
+        return;
+    }
+    let host = Host::new();
+    for program in ["systemctl", "touch"] {
+        write_program(&host.file(program), SYSTEMCTL_PROGRAM);
+    }
+    let rows = [
+        ("active", "loaded", "active", json!({}), false),
+        ("broken", "loaded", "inactive", json!({}), false),
+        ("elsewhere", "loaded", "inactive", json!({"tags": {"node": "n2"}}), false),
+        ("manual", "loaded", "inactive", json!({"schedule": "@manually"}), false),
+        ("masked", "masked", "inactive", json!({}), true),
+        ("none", "not-found", "inactive", json!({}), false),
+        ("off", "loaded", "inactive", json!({"disabled": true}), true),
+        ("plain", "loaded", "inactive", json!({"tags": {"node": "n1"}}), true),
+    ];
+    let mut timers = String::new();
+    for (name, load, active, keys, _) in &rows {
+        let unit = format!("{name}.service");
+        let known = if *load == "loaded" { &*unit } else { "" };
+        timers +=
+            &format!("Id={name}.timer\nUnit={known}\nLoadState={load}\nActiveState={active}\n\n");
+        let mut job = json!({"name": name, "schedule": "@yearly", "unit": unit});
+        job.as_object_mut().expect("an object").extend(keys.as_object().cloned().expect("keys"));
+        host.agent.unix().post("/v1/jobs", job).expect(201);
+    }
+    fs::write(host.file("timers"), timers).expect("room");
+    let rest = [
+        "broken.timer: systemctl has failed",
+        "nothing will start manual.service",
+        "nothing will start none.service",
+        "nothing will start off.service",
+    ];
+    check_command(&mut host.migrate(&["--all", "--uninstall", "--dry-run"]), 0, &[], &rest[1..]);
+    assert!(!host.file("calls").exists());
+    let mut remote = host.migrate(&["--all", "--uninstall"]);
+    remote.env("BELLWETHER_ADDR", format!("http://{}", host.agent.address()));
+    check_command(&mut remote, 2, &[], &["--node"]);
+
+    check_command(&mut host.migrate(&["--all", "--uninstall"]), 1, &["plain.timer"], &rest);
+    let calls = fs::read_to_string(host.file("calls")).expect("calls");
+    let wanted = "touch -- /var/lib/systemd/timers/stamp-broken.timer\n\
+                  systemctl enable --now -- broken.timer\n\
+                  systemctl disable -- broken.timer\n\
+                  touch -- /var/lib/systemd/timers/stamp-masked.timer\n\
+                  systemctl unmask -- masked.timer\n\
+                  systemctl enable --now -- masked.timer\n\
+                  touch -- /var/lib/systemd/timers/stamp-plain.timer\n\
+                  systemctl enable --now -- plain.timer\n";
+    assert_eq!(calls, wanted);
+    let disabled = Vec::from_iter(host.jobs().iter().map(|job| job["disabled"] == true));
+    assert_eq!(disabled, rows.map(|row| row.4));
+}
+
+#[test]
 fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
     let host = Host::new();
     let rows = [

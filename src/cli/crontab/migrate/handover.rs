@@ -70,8 +70,10 @@ pub(super) fn hand_over(site: &mut dyn Site, plan: &MigrationPlan) -> Result<(),
         return Err(failure);
     }
     committed?;
-    for job in &plan.old_jobs {
-        site.delete(job)?;
+    if !plan.keeps_old_jobs {
+        for job in &plan.old_jobs {
+            site.delete(job)?;
+        }
     }
     Ok(())
 }

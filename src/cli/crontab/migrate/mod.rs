@@ -3,6 +3,7 @@
 //! `plan` and `handover` decide; `source` and `site` access the crontabs and the agent. The state
 //! of a migration is in the crontab (`marker`) and in the jobs, so the command can be repeated.
 //! `compare` finds where the two have drifted apart since, and `managed` where they will.
+//! `removal` and `timers` add what the removal of the package needs.
 
 mod compare;
 mod handover;
@@ -10,10 +11,12 @@ mod host;
 mod managed;
 mod marker;
 mod plan;
+mod removal;
 mod site;
 mod source;
 #[cfg(test)]
 mod testing;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -39,11 +42,13 @@ use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Crontab, Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_job::guard::SKIP_CODE;
 use bellwether_job::shell_words::shell_word;
+use bellwether_scheduler::problems::original_command;
 use bellwether_sys::user::{self, User};
 use compare::{HostJob, Mismatch, MismatchKind, compare, without_cron};
 use handover::Site;
 use host::MigrationHost;
 use plan::{Direction, JobState, MigrationPlan, MovedJob};
+use removal::NodeJobs;
 use site::{ListedJob, RealSite};
 use source::{LocalCrontab, is_cron_gone};
 
@@ -79,6 +84,9 @@ pub(crate) fn cron(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     if cx.line.has("check") {
         return planner.check(sources, &place);
+    }
+    if cx.line.has("uninstall") {
+        return planner.uninstall(sources);
     }
     let work = planner.prepare_all(sources).map_err(advise)?;
     let result = planner.result();
@@ -188,7 +196,7 @@ fn select(
     let mut of_packages = Vec::new();
     if cx.line.has("all") {
         for source in LocalCrontab::all(dialect).map_err(Failure::refused)? {
-            let is_moved = !cx.line.has("undo") && !cx.line.has("check");
+            let is_moved = !["undo", "check", "uninstall"].iter().any(|it| cx.line.has(it));
             if !sources.contains(&source) && is_moved && source.belongs_to_package() {
                 of_packages.push(source);
             } else {
@@ -318,6 +326,77 @@ impl<'a, 'b> Planner<'a, 'b> {
             self.cx.print(format!("{line}\n").as_bytes())?;
         }
         self.result().map(|code| if lines.is_empty() { code } else { ExitCode::FAILURE })
+    }
+
+    /// Gives back what only this node can run. Nobody may be there to repeat that, so one failure
+    /// stops nothing else.
+    fn uninstall(&mut self, sources: Vec<LocalCrontab>) -> Result<ExitCode, Failure> {
+        let cx = self.cx;
+        if !cx.line.has("node") && !cx.client.is_local() {
+            return Err(Failure::usage(
+                "the agent may be on another host; name this one with --node",
+            ));
+        }
+        let jobs = NodeJobs::find(cx, &self.host.node)?;
+        if cx.must_confirm() {
+            confirm("give back what only this node can run").map_err(Failure::refused)?;
+        }
+        for source in sources {
+            let mut site = RealSite::new(cx, self.host, source);
+            if let Err(failure) = self.give_back(&mut site, &jobs.only_here) {
+                self.skip(&site, &failure.message);
+            }
+        }
+        if cx.line.has("all") {
+            self.skipped.extend(timers::give_back(cx, &jobs.of_units)?);
+        }
+        self.result()
+    }
+
+    fn give_back(
+        &mut self,
+        site: &mut RealSite<'_, '_>,
+        only_here: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        let Some(crontab) = self.read(site)? else { return Ok(()) };
+        let moved = self.resume(site, &crontab)?;
+        let mut plan = MigrationPlan::at_removal(crontab, &moved, only_here);
+        if !plan.is_empty() {
+            // The jobs must stay enabled for the next installation if cron will not do their work.
+            if is_cron_gone(self.cx.world) {
+                return Err(Failure::refused("cron does not run"));
+            }
+            if let Some(why) = site.source.why_ignored(self.rules.dialect) {
+                return Err(Failure::refused(why));
+            }
+            site.source.check_writable(self.cx.world).map_err(Failure::refused)?;
+            plan.deadline = self.deadline(&plan, site.now().second()).map_err(Failure::refused)?;
+            self.remark_on_edits(site, &mut plan);
+        }
+        show(self.cx, &site.source.label(), &plan)?;
+        if !plan.is_empty() && !self.cx.line.is_dry_run() {
+            handover::hand_over(site, &plan)?;
+        }
+        report(self.cx, site, &plan)
+    }
+
+    /// Names the lines of `plan` that cron will run with another command or schedule than their
+    /// jobs have.
+    fn remark_on_edits(&self, site: &RealSite<'_, '_>, plan: &mut MigrationPlan) {
+        let jobs = BTreeMap::from_iter(self.on_host.iter().map(|job| (&job.name, job)));
+        for line in self.active_lines(site, &marker::restore(&plan.crontab, |_| true)).jobs {
+            let Some(job) = plan.lines.get(&line.line).and_then(|name| jobs.get(name)) else {
+                continue;
+            };
+            let command = original_command(line.get("command").unwrap_or_default());
+            if command != original_command(&job.command)
+                || line.get("schedule") != Some(&job.schedule)
+            {
+                let remark = format!("runs as it is written, but the job {} was edited", job.name);
+                plan.remarks.push((line.line, remark));
+            }
+        }
+        plan.remarks.stable_sort();
     }
 
     /// Warns of each of the `moved` jobs to which cron would now give other variables or another
@@ -679,7 +758,11 @@ fn report(
     }
     if !plan.old_jobs.is_empty() {
         let jobs = named_jobs(&Vec::from_iter(plan.old_jobs.iter().cloned()));
-        cx.report(&format!("Deleted {jobs}."), &format!("delete {jobs}"))?;
+        if plan.keeps_old_jobs {
+            cx.report(&format!("Disabled {jobs}."), &format!("disable {jobs}"))?;
+        } else {
+            cx.report(&format!("Deleted {jobs}."), &format!("delete {jobs}"))?;
+        }
     }
     Ok(())
 }

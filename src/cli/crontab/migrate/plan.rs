@@ -52,6 +52,8 @@ pub(super) struct MigrationPlan {
     pub(super) new_jobs: BTreeMap<String, PlannedJob>,
     /// The jobs to delete when cron has their lines.
     pub(super) old_jobs: BTreeSet<String>,
+    /// Whether these stay staged instead.
+    pub(super) keeps_old_jobs: bool,
     /// From this time on, cron may run a line at a random time, so the crontab must not change.
     pub(super) deadline: Option<Second>,
     /// Whether an undo leaves a moved line behind.
@@ -144,6 +146,33 @@ impl MigrationPlan {
                 || job.state == JobState::Enabled && in_cron.contains(&job.fingerprint)
         };
         plan.old_jobs = moved.iter().filter(is_old).map(|job| job.name.clone()).collect();
+        Self { crontab, ..plan }
+    }
+
+    /// Gives back those moved lines of `crontab` whose jobs are enabled and among `only_here`, and
+    /// keeps the jobs.
+    pub(super) fn at_removal(
+        crontab: Vec<u8>,
+        moved: &[MovedJob],
+        only_here: &BTreeSet<String>,
+    ) -> Self {
+        let mut plan =
+            Self { direction: Direction::ToCron, keeps_old_jobs: true, ..Self::default() };
+        let states = BTreeMap::from_iter(moved.iter().map(|job| (&*job.name, job.state)));
+        for (number, line) in marker::lines(&crontab) {
+            let Some(marker::Marker { job, .. }) = marker::parse(line) else { continue };
+            let why = match states.get(job) {
+                None => "is gone, or not from this crontab",
+                Some(JobState::Disabled) => "is disabled",
+                Some(_) if !only_here.contains(job) => "is not only for this node",
+                Some(JobState::Enabled | JobState::Staged) => {
+                    plan.lines.insert(number, job.to_owned());
+                    plan.old_jobs.insert(job.to_owned());
+                    continue;
+                }
+            };
+            plan.remarks.push((number, format!("stays a comment: the job {job} {why}")));
+        }
         Self { crontab, ..plan }
     }
 

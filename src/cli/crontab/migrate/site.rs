@@ -39,6 +39,10 @@ use bellwether_crontab::files::account;
 
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";
+/// That of a job whose line cron has got at a removal. It stays staged, so that a later migration
+/// continues its history.
+const GIVEN_BACK: &str =
+    "cron has got its line back at the removal of bellwether; to move it again, use migrate cron";
 /// How often a step is tried while there is no leader. There are five tries in a second.
 const TRIES: u32 = 100;
 
@@ -112,7 +116,7 @@ impl ListedJob {
     pub(super) fn moved(mut self) -> Option<(String, MovedJob)> {
         let state = match (self.disabled, &*self.disabled_reason) {
             (false, _) => JobState::Enabled,
-            (true, STAGED) => JobState::Staged,
+            (true, STAGED | GIVEN_BACK) => JobState::Staged,
             (true, _) => JobState::Disabled,
         };
         let fingerprint = self.metadata.remove(LINE_KEY).unwrap_or_default();
@@ -240,7 +244,8 @@ impl Site for RealSite<'_, '_> {
 
     fn stage(&mut self, job: &str) -> Result<(), Failure> {
         let request = ApiRequest::post(&(job_path(job) + "/disable"));
-        self.cx.client.send(request.json(&json!({ "reason": STAGED }))).map(drop)
+        let reason = if self.cx.line.has("uninstall") { GIVEN_BACK } else { STAGED };
+        self.cx.client.send(request.json(&json!({ "reason": reason }))).map(drop)
     }
 
     fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure> {
