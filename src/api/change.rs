@@ -11,7 +11,8 @@ use bellwether_cron::would_repeat;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 use bellwether_job::node_files::Source;
 use bellwether_job::{
-    Concurrency, Draft, JobField, Mode, NotificationRule, RunOnOrigin, Spec, ValidJob, differences,
+    Concurrency, Draft, Feature, JobField, Mode, NotificationRule, RunOnOrigin, Spec, ValidJob,
+    differences,
 };
 use bellwether_scheduler::schedule::{NODE_TAG, timing};
 use bellwether_scheduler::store::{
@@ -389,6 +390,9 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
     let origin = job.run_on_origin.or(stored.map(|stored| stored.facts.ends.run_on_origin()));
     let origin = origin.unwrap_or(RunOnOrigin::Unknown);
     facts.ends = facts.ends.with_origins(origin, job.is_disabled_by_file);
+    if has_empty_directory(view, job, stored) {
+        facts.ends = facts.ends.with_empty_directory();
+    }
     JobPut {
         name: spec.name.clone(),
         spec: job.canonical().to_vec(),
@@ -396,6 +400,19 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
         facts,
         mark,
         anchor,
+    }
+}
+
+/// Whether `job` is to start in an empty directory if its user has no home. A job that is stored,
+/// returns or is restored may have relative paths that lead from `/`.
+fn has_empty_directory(view: &ApiView<'_>, job: &ValidJob, stored: Option<&Job>) -> bool {
+    let state = view.state;
+    match stored.or_else(|| state.deleted_namesake(&job.spec().name, view.now.wall)) {
+        Some(known) => known.facts.ends.has_empty_directory(),
+        None => {
+            let is_restored = job.run_on_origin == Some(RunOnOrigin::Unknown);
+            !is_restored && Feature::EmptyDirectory.is_in(state.schema())
+        }
     }
 }
 

@@ -134,6 +134,8 @@ pub enum Feature {
     /// A restore brings back suspensions, silences and a pause; a failed backup and an empty start
     /// are standing problems.
     Backups,
+    /// The state knows which jobs start in an empty directory if their user has no home.
+    EmptyDirectory,
 }
 
 impl Feature {
@@ -187,6 +189,7 @@ impl Feature {
             | Self::YieldingRetries
             | Self::Steps
             | Self::Backups => 14,
+            Self::EmptyDirectory => 15,
         }
     }
 

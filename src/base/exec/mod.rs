@@ -20,6 +20,9 @@ pub const NICE_MAX: u64 = 19;
 /// What an account without a home has in its place. Any other home that is missing may only be
 /// away, and a relative path would then lead to the wrong files.
 pub const NO_HOME: [&str; 3] = ["", "/nonexistent", "/dev/null"];
+/// The variable by which an order asks for an empty directory instead of `/`, if its user has no
+/// home. The process does not get it.
+pub const EMPTY_DIRECTORY_MARK: &str = "BELLWETHER_EMPTY_DIRECTORY";
 /// The variable with the path of the file that gets a copy of the output of a run.
 pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 /// Marks the ids of the processes that deliver notifications. No record has such a high index.

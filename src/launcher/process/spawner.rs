@@ -4,14 +4,19 @@
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
-use std::fs::File;
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bellwether_base::exec::order::{Discarded, Program, SpawnOrder, StartStage};
-use bellwether_base::exec::{CALLER, NICE_MAX, NO_HOME, OUTPUT_FILE, ProcessLimits, is_delivery};
+use bellwether_base::exec::{
+    CALLER, EMPTY_DIRECTORY_MARK, NICE_MAX, NO_HOME, OUTPUT_FILE, ProcessLimits, is_delivery,
+};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
@@ -39,12 +44,17 @@ const DEFAULT_LANG: &str = "C.UTF-8";
 /// How long a job waits for the name of the file for its output. It starts even if that hangs.
 const FILE_WAIT: Duration = Duration::from_secs(3);
 
+/// The empty directory of a launcher with a policy. Its jobs cannot enter the data directory.
+const EMPTY_DIR: &str = "/run/bellwether-empty";
+
 /// Starts processes, with the defaults that all of them share. These are looked up once.
 #[derive(Debug)]
 pub(crate) struct Spawner {
     null: File,
     pub(crate) descriptors: limits::ResourceLimit,
     signals: signal::Changed,
+    /// The empty directory of a launcher without a policy.
+    own_empty_dir: PathBuf,
 }
 
 /// Why a process can't be started.
@@ -93,11 +103,32 @@ impl Spawner {
     ///
     /// # Errors
     /// If there are no free descriptors.
-    pub(crate) fn new() -> io::Result<Self> {
+    pub(crate) fn new(data_dir: &Path) -> io::Result<Self> {
         let null = file::empty()?;
         let descriptors = limits::original_descriptors()?;
         let signals = signal::Changed::now();
-        Ok(Self { null, descriptors, signals })
+        Ok(Self { null, descriptors, signals, own_empty_dir: data_dir.join("empty") })
+    }
+
+    /// A directory that is empty, and in which a job cannot write. Relative paths lead nowhere
+    /// from there, whereas from `/` they reach every file of the user.
+    fn empty_dir(&self, policy: &Policy) -> Result<CString, SpawnError> {
+        let path = match policy {
+            Policy::Own(_) => &self.own_empty_dir,
+            Policy::File(_) => Path::new(EMPTY_DIR),
+        };
+        let create = || {
+            if !path.is_dir() {
+                fs::create_dir(path)?;
+            }
+            fs::set_permissions(path, Permissions::from_mode(0o555))?;
+            io::Result::Ok(CString::new(path.as_os_str().as_bytes())?)
+        };
+        policy.rights().as_root(create).map_err(|error| {
+            let path = path.display();
+            let message = format!("the user has no home, and {path} fails: {error}; set cwd");
+            SpawnError::with_message(StartStage::Directory, message)
+        })
     }
 
     /// The arguments of execve(2) for `order`, which must already be validated.
@@ -113,6 +144,7 @@ impl Spawner {
             ("USER", &*user.name),
         ]);
         env.extend(order.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        env.remove(EMPTY_DIRECTORY_MARK);
         let (discarded, words) = match &order.program {
             Program::Words(words) => {
                 let (discarded, words) = Program::split_discarding(words);
@@ -161,6 +193,11 @@ impl Spawner {
         let mut image = self
             .image(order, &user)
             .map_err(|error| SpawnError::from_io(StartStage::Refused, &error))?;
+        let has_home = user.home != "/" && !NO_HOME.contains(&&*user.home);
+        if !has_home && order.variable(EMPTY_DIRECTORY_MARK).is_some() {
+            image.directory = self.empty_dir(policy)?;
+            image.falls_back_to_root = false;
+        }
         if let Err(why) = secrets.provide(order, &user, policy, &mut image.env) {
             return Err(SpawnError::with_message(StartStage::Refused, why));
         }

@@ -221,7 +221,7 @@ impl Service {
             leftovers: Leftovers::default(),
             link: None,
             policy,
-            spawner: Spawner::new()?,
+            spawner: Spawner::new(&settings.dir)?,
             boot: clock::boot_id()?,
             buffer: vec![0; BUFFER_BYTES],
             idle_exit: settings.idle_exit,

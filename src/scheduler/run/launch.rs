@@ -10,7 +10,7 @@ use bellwether_base::exec::OUTPUT_FILE;
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE, REQUEST};
+use bellwether_base::exec::{CALL_MARK, EMPTY_DIRECTORY_MARK, KEEP_ALIVE, REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
@@ -388,6 +388,10 @@ fn environment(
     if spec.skip_codes != ExitCodes::NONE {
         all.push((SKIP_CODES.to_owned(), spec.skip_codes.to_string()));
     }
+    let is_command = spec.executor == Executor::Shell && spec.unit.is_empty();
+    if is_command && spec.cwd.is_empty() && job.facts.ends.has_empty_directory() {
+        all.push((EMPTY_DIRECTORY_MARK.to_owned(), String::new()));
+    }
     let inputs = job.inputs(run.group).cloned().unwrap_or_default();
     let mut params = inputs.params().clone();
     if fire.run(run).is_some_and(|it| it.version != 0) {
@@ -417,7 +421,7 @@ fn parent_result(spec: &Spec, step: Option<&Step>, node: NodeId) -> ParentResult
 /// Whether a job can't set the variable `key`.
 fn is_reserved(key: &str) -> bool {
     RUN_VARIABLES.contains(&key)
-        || [OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES, CALL_MARK].contains(&key)
+        || [OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES, CALL_MARK, EMPTY_DIRECTORY_MARK].contains(&key)
 }
 
 /// The time that `run` stands for. A rerun has that of the run which it repeats.

@@ -10,7 +10,7 @@ use std::os::unix::fs::{PermissionsExt, chown, symlink};
 
 /// Each agent has its own /etc/passwd, in a mount namespace.
 #[test]
-fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
+fn a_job_starts_in_its_home_or_fails_and_without_one_in_an_empty_directory() {
     if !has(&[Need::Privileges]) {
         return;
     }
@@ -24,11 +24,11 @@ fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
     }
     symlink(place("disk/ann"), place("link")).expect("a link");
     let rows = [
-        (format!("{dir}/disk"), Ok(format!("{dir}/disk"))),
-        ("/".into(), Ok("/".into())),
-        ("/nonexistent".into(), Ok("/".into())),
-        ("/dev/null".into(), Ok("/".into())),
-        (String::new(), Ok("/".into())),
+        (format!("{dir}/disk"), Ok(Some(format!("{dir}/disk")))),
+        ("/".into(), Ok(None)),
+        ("/nonexistent".into(), Ok(None)),
+        ("/dev/null".into(), Ok(None)),
+        (String::new(), Ok(None)),
         (format!("{dir}/none"), Err("does not exist: create or mount it, or set cwd")),
         (format!("{dir}/disk/ann"), Err("does not exist")),
         (format!("{dir}/link"), Err("which does not exist")),
@@ -45,10 +45,19 @@ fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
              --reuid {NOBODY} --regid {NOBODY} --clear-groups \"$@\"' sh \"$@\""
         );
         let agent = Agent::builder().program(place("bellwether")).through(&script);
-        let agent = agent.data_dir(data).start();
+        let agent = agent.data_dir(data.clone()).start();
         let run = run_with(&agent, &json!({"command": "pwd"}));
         match wanted {
-            Ok(start) => assert_eq!(text(&run, "output"), format!("{start}\n"), "{home}: {run}"),
+            Ok(Some(start)) => {
+                assert_eq!(text(&run, "output"), format!("{start}\n"), "{home}: {run}");
+            }
+            Ok(None) => {
+                assert_eq!(text(&run, "output"), format!("{}/empty\n", data.display()), "{run}");
+                let command = "touch a 2>/dev/null; ls -A; env | grep EMPTY; true";
+                let run = run_with(&agent, &json!({"command": command, "shell": true}));
+                assert_eq!(text(&run, "output"), "", "{home}: {run}");
+                check_restored_job(&agent);
+            }
             Err(why) => {
                 let reason = text(&run, "reason");
                 assert_eq!(text(&run, "state"), "failed", "{home}: {run}");
@@ -59,4 +68,21 @@ fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
         let run = run_with(&agent, &json!({"command": "pwd", "cwd": "/"}));
         assert_eq!(text(&run, "output"), "/\n", "{home}: {run}");
     }
+}
+
+/// A job from an older backup stays in `/`, whatever happens to it afterwards.
+fn check_restored_job(agent: &Agent) {
+    let job = json!({"name": "old", "schedule": "@manually", "command": "pwd"});
+    let check = |step: &str| {
+        agent.post("/v1/jobs/old/run?wait=20s", "").expect(200);
+        let runs = agent.get("/v1/jobs/old/executions?_order=DESC").json();
+        assert_eq!(text(&runs[0], "output"), "/\n", "{step}");
+    };
+    agent.post("/v1/restore", json!([job])).expect(200);
+    check("restored");
+    agent.post("/v1/jobs", &job).expect(201);
+    check("posted");
+    agent.delete("/v1/jobs/old").expect(200);
+    agent.post("/v1/jobs", &job).expect(201);
+    check("deleted and posted");
 }

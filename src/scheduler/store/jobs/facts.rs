@@ -39,8 +39,8 @@ pub struct Facts {
     pub ends: EndRules,
 }
 
-/// The keys `idempotent` and `ephemeral` of a job, and where its `run_on` and its suspension come
-/// from. There may be 100,000 jobs, so this takes one byte.
+/// The keys `idempotent` and `ephemeral` of a job, where its `run_on` and its suspension come
+/// from, and where it starts without a home. There may be 100,000 jobs, so this takes one byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EndRules(pub(in crate::store) u8);
 
@@ -50,8 +50,9 @@ impl EndRules {
     const DEFAULT_RUN_ON: u8 = 4;
     const CHOSEN_RUN_ON: u8 = 8;
     const DISABLED_BY_FILE: u8 = 16;
+    const EMPTY_DIRECTORY: u8 = 32;
     /// All bits that have a meaning.
-    pub(in crate::store) const ALL: u8 = 31;
+    pub(in crate::store) const ALL: u8 = 63;
 
     /// The rules of a job with these two keys.
     pub fn new(idempotent: bool, ephemeral: bool) -> Self {
@@ -84,6 +85,17 @@ impl EndRules {
         self.0 & Self::DISABLED_BY_FILE != 0
     }
 
+    /// Whether the job starts in an empty directory if its user has no home. A job from before
+    /// 0.9.0 starts in `/`, and may rely on that.
+    pub fn has_empty_directory(self) -> bool {
+        self.0 & Self::EMPTY_DIRECTORY != 0
+    }
+
+    /// These rules for a job that [has an empty directory](Self::has_empty_directory).
+    pub fn with_empty_directory(self) -> Self {
+        Self(self.0 | Self::EMPTY_DIRECTORY)
+    }
+
     /// These rules with other origins.
     pub fn with_origins(self, run_on: RunOnOrigin, is_disabled_by_file: bool) -> Self {
         let mut bits = self.without_origins().0;
@@ -100,12 +112,13 @@ impl EndRules {
     }
 
     pub(in crate::store) fn without_origins(self) -> Self {
-        Self(self.0 & (Self::IDEMPOTENT | Self::EPHEMERAL))
+        Self(self.0 & (Self::IDEMPOTENT | Self::EPHEMERAL | Self::EMPTY_DIRECTORY))
     }
 
-    /// The oldest schema of records with these origins.
+    /// The oldest schema of records with these rules.
     pub(in crate::store) fn schema(self) -> u16 {
         match self.run_on_origin() {
+            _ if self.has_empty_directory() => Feature::EmptyDirectory.schema(),
             _ if self.is_disabled_by_file() => Feature::Origins.schema(),
             RunOnOrigin::Chosen => Feature::Origins.schema(),
             RunOnOrigin::Default => Feature::DefaultRunOn.schema(),

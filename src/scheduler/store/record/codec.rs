@@ -37,7 +37,7 @@ use crate::store::runs::lost::Lost;
 
 /// The newest schema of the payloads. [`Feature`] says what each schema has added. The schema of a
 /// record is stored next to its kind: see [`Record::schema`].
-pub const SCHEMA: u16 = 14;
+pub const SCHEMA: u16 = 15;
 /// The oldest schema with which a node may be in a cluster: that of version 0.8.0. A leader decides
 /// nothing while [`State::schema`] is lower.
 pub const SCHEMA_MIN: u16 = 14;
