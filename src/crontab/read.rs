@@ -7,7 +7,6 @@ use std::borrow::Cow;
 
 use serde_json::Map;
 
-use bellwether_base::sort::StableSort;
 use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
 use bellwether_cron::{Zone, Zones, check_zone_name};
@@ -392,7 +391,10 @@ impl<'a> CrontabReader<'a> {
             self.found.boot_units.push((line, boot_unit(&job)));
             return Err("a command at boot belongs to systemd, or can stay with cron".into());
         }
-        check(&job).map_err(|why| format!("no job can have it: {why}"))?;
+        let valid = check(&job).map_err(|why| format!("no job can have it: {why}"))?;
+        if self.rules.leaves_out_traps {
+            valid.check_traps(None).map_err(|trap| trap.detail)?;
+        }
         remarks.extend(command.warnings());
         if let Some(remark) = command.about_exit_code() {
             if job.guarded(guard::with_skip).is_none() {
@@ -456,20 +458,6 @@ impl<'a> CrontabReader<'a> {
         let catchup = catchup_keys(environment.get(CATCHUP_VARIABLE).unwrap_or(&""))?;
         Ok(given.chain(catchup).chain(env).chain(notify).collect())
     }
-}
-
-/// Leaves out the jobs that `job apply` would refuse as new ones, and with them their whole file.
-pub fn leave_out_traps(crontab: &mut Crontab) {
-    for job in std::mem::take(&mut crontab.jobs) {
-        match check(&job).map(|valid| valid.check_traps(None)) {
-            Ok(Err(trap)) => {
-                crontab.remarks.retain(|remark| remark.line != job.line);
-                crontab.leave_out(job.line, &trap.detail);
-            }
-            Ok(Ok(())) | Err(_) => crontab.jobs.push(job),
-        }
-    }
-    crontab.remarks.stable_sort_by_key(|remark| remark.line);
 }
 
 /// Why an entry without a syntax error does not run as it is meant.

@@ -21,6 +21,8 @@ pub struct ImportRules {
     pub takes_all: bool,
     /// Whether the other lines count although cron would ignore the whole file for one of them.
     pub reads_past_errors: bool,
+    /// Whether a line is left out for which `job apply` would refuse its whole file.
+    pub leaves_out_traps: bool,
     /// Whether the output of each run is mailed, to `MAILTO` or else to the user.
     pub mails_output: bool,
     /// The variables that PAM gives to cron's jobs. `PATH` replaces cron's default.
@@ -37,6 +39,7 @@ impl ImportRules {
             takes_disabled: false,
             takes_all: false,
             reads_past_errors: false,
+            leaves_out_traps: false,
             mails_output: false,
             session_env: Vec::new(),
         }

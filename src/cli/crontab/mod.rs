@@ -26,7 +26,7 @@ use crate::commands::host::check_config::POLICY_FILE;
 use bellwether_config::World;
 use bellwether_crontab::files::{installed_dialect, spool_dir};
 use bellwether_crontab::names::JobNames;
-use bellwether_crontab::read::{FILE_MAX_BYTES, beyond_limits, leave_out_traps};
+use bellwether_crontab::read::{FILE_MAX_BYTES, beyond_limits};
 use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
 use host::check_on_host;
@@ -122,7 +122,7 @@ fn import(
     if let Some(why) = beyond_limits(&bytes) {
         return Err(format!("{name}: {why}"));
     }
-    let mut rules = given.clone();
+    let mut rules = ImportRules { leaves_out_traps: true, ..given.clone() };
     rules.is_system = source.kind.map_or(given.is_system, |kind| kind == CrontabKind::System);
     let has_owner = rules.is_system || source.kind.is_some() || !given.user.is_empty();
     let has_policy = root.join(&POLICY_FILE[1..]).try_exists().unwrap_or(true);
@@ -130,7 +130,6 @@ fn import(
         rules.user = owner_of(source, world, has_policy)?;
     }
     let mut crontab = read_crontab(&bytes, &rules);
-    leave_out_traps(&mut crontab);
     check_on_host(&mut crontab, root, &rules, source.is_installed);
     if !has_owner && !crontab.jobs.is_empty() {
         let user = quoted(&rules.user);
