@@ -19,6 +19,41 @@ const PATTERN_OPTIONS: [&str; 7] =
     ["-name", "-iname", "-path", "-ipath", "-wholename", "--exclude", "--include"];
 /// The programs that match their arguments with other names than those of local files.
 const PATTERN_PROGRAMS: [&str; 2] = ["journalctl", "systemctl"];
+/// Programs that take a pattern for the name of one file.
+const WITHOUT_PATTERNS: [&str; 27] = [
+    "bzip2",
+    "cat",
+    "chgrp",
+    "chmod",
+    "chown",
+    "cp",
+    "du",
+    "gunzip",
+    "gzip",
+    "head",
+    "ln",
+    "ls",
+    "md5sum",
+    "mkdir",
+    "mv",
+    "rm",
+    "rmdir",
+    "sha256sum",
+    "shred",
+    "stat",
+    "tail",
+    "touch",
+    "truncate",
+    "unlink",
+    "wc",
+    "xz",
+    "zstd",
+];
+/// Programs that run the program in their arguments.
+const WRAPPERS: [&str; 12] = [
+    "busybox", "command", "doas", "env", "exec", "ionice", "nice", "nohup", "stdbuf", "sudo",
+    "time", "timeout",
+];
 /// The programs that give the argument of `-c` to a shell.
 const SHELLS: [&str; 8] = ["ash", "bash", "dash", "ksh", "runuser", "sh", "su", "zsh"];
 
@@ -47,6 +82,8 @@ pub enum SyntaxKind {
     Operator,
     /// A pattern for the names of files.
     Pattern,
+    /// Such a pattern with only `?`, `[…]` or `{…,…}`, which is no absolute path.
+    Choice,
     /// A variable, a command or `~`, which it replaces.
     Expansion,
     /// The beginning of a comment.
@@ -122,12 +159,9 @@ impl CommandWords {
         false
     }
 
-    /// Each word, and whether it begins a line. Of a word with quotes, only a last `;` is left.
-    pub(crate) fn unquoted(&self) -> impl Iterator<Item = (&str, bool)> {
-        self.words.iter().map(|word| {
-            let end = if word.has_operator && word.text.ends_with(';') { ";" } else { "" };
-            (if word.is_plain { &*word.text } else { end }, word.begins_line)
-        })
+    /// Whether the program surely cannot expand a pattern.
+    pub(crate) fn needs_names(&self) -> bool {
+        WITHOUT_PATTERNS.contains(&program_of(&self.words).0)
     }
 
     /// Whether a word has `&>` outside of quotes.
@@ -141,13 +175,14 @@ impl CommandWords {
         let mut found = Vec::new();
         let Some(first) = self.words.first() else { return found };
         let mut kind = first.syntax();
-        if is_assignment(first) || SHELL_COMMANDS.contains(&&*first.text) {
+        if is_assignment(&first.text) || SHELL_COMMANDS.contains(&&*first.text) {
             kind = kind.or(Some(SyntaxKind::BuiltIn));
         }
         found.extend(kind.map(|kind| ShellSyntax { at: 0, word: &first.text, kind }));
         if self.is_remote() {
             return found;
         }
+        let needs_names = self.needs_names();
         let mut has_shell = false;
         let mut is_in_exec_of_find = false;
         for (at, [before, word]) in self.words[..self.end].array_windows().enumerate() {
@@ -171,6 +206,8 @@ impl CommandWords {
                 SyntaxKind::Expansion
             } else if word.begins_comment {
                 SyntaxKind::Comment
+            } else if word.has_choice && !is_pattern && (needs_names || is_like_path(&word.text)) {
+                SyntaxKind::Choice
             } else {
                 continue;
             };
@@ -229,6 +266,31 @@ pub fn shell_word(word: &str) -> String {
     }
 }
 
+/// The last part of `path`.
+pub fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// The name of the program that `words` run in the end, and its arguments.
+pub(crate) fn program_of<W: AsRef<str>>(mut words: &[W]) -> (&str, &[W]) {
+    let mut is_wrapped = false;
+    while let [word, rest @ ..] = words {
+        let word = word.as_ref();
+        words = rest;
+        if WRAPPERS.contains(&file_name(word)) {
+            is_wrapped = true;
+        } else if is_wrapped && ["-g", "-s", "-u"].contains(&word) {
+            words = rest.get(1..).unwrap_or_default();
+        } else {
+            let is_option = word.starts_with(|c: char| c == '-' || c.is_ascii_digit());
+            if !(is_assignment(word) || is_wrapped && is_option) {
+                return (file_name(word), rest);
+            }
+        }
+    }
+    ("", words)
+}
+
 fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
     if command.len() > COMMAND_MAX_BYTES {
         let message =
@@ -238,12 +300,16 @@ fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
     if let Some(at) = command.find('\0') {
         return Err(Diagnostic::new(at, at + 1, "has a NUL, which is not allowed in an argument"));
     }
-    let words = Vec::new();
-    let mut splitter = WordSplitter { command, at: 0, words, word: None, is_next_line: false };
-    splitter.run()?;
+    let mut splitter = WordSplitter { command, ..WordSplitter::default() };
+    if let Err(error) = splitter.run() {
+        let Some(at) = splitter.comment_at else { return Err(error) };
+        let message = "has a #, which begins no comment without a shell; remove the comment";
+        return Err(Diagnostic::new(at, at + 1, message));
+    }
     Ok(splitter.words)
 }
 
+#[derive(Default)]
 struct CommandWord {
     text: String,
     /// Whether no part of the word is quoted.
@@ -255,9 +321,17 @@ struct CommandWord {
     has_expansion: bool,
     /// Whether it has a `*` outside of quotes, or is a path with another pattern.
     has_pattern: bool,
+    /// Whether it has `?`, `[` or `{…,` outside of quotes.
+    has_choice: bool,
     /// Whether a line has ended between the previous word and this one.
     begins_line: bool,
     redirects_like_bash: bool,
+}
+
+impl AsRef<str> for CommandWord {
+    fn as_ref(&self) -> &str {
+        &self.text
+    }
 }
 
 impl CommandWord {
@@ -281,6 +355,7 @@ impl CommandWord {
         self.has_expansion |= is_expanded(part) || (is_first && part.starts_with('~'));
         let has_choice = part.contains(['?', '[']) || (part.contains('{') && part.contains(','));
         self.has_pattern |= part.contains('*') || (is_first && part.starts_with('/') && has_choice);
+        self.has_choice |= has_choice;
         self.redirects_like_bash |= part.contains("&>");
         self.text.push_str(part);
     }
@@ -308,8 +383,9 @@ fn is_expanded(part: &str) -> bool {
         || part.match_indices('$').any(|(at, _)| part[at + 1..].starts_with(begins_name))
 }
 
-fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
+/// Whether `word` is rather like `app.log.?` than like `.[0]`, `task[1]` or `a.php?b=c`.
+fn is_like_path(word: &str) -> bool {
+    word.trim_start_matches('.').contains(['.', '/']) && !word.contains('=')
 }
 
 /// The start of the redirections with which `words` end, or the number of words if there are none.
@@ -385,14 +461,15 @@ fn discarded_by(words: &[CommandWord]) -> Discarded {
 }
 
 /// Whether a shell would set a variable, as in `LANG=C sort`.
-fn is_assignment(word: &CommandWord) -> bool {
+fn is_assignment(word: &str) -> bool {
     let is_name = |name: &str| {
         name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     };
-    word.text.split_once('=').is_some_and(|(name, _)| is_name(name))
+    word.split_once('=').is_some_and(|(name, _)| is_name(name))
 }
 
+#[derive(Default)]
 struct WordSplitter<'a> {
     command: &'a str,
     /// The position of the next character.
@@ -402,6 +479,8 @@ struct WordSplitter<'a> {
     word: Option<CommandWord>,
     /// Whether a line has ended since the last word.
     is_next_line: bool,
+    /// Where a shell would find the first comment.
+    comment_at: Option<usize>,
 }
 
 impl<'a> WordSplitter<'a> {
@@ -428,6 +507,9 @@ impl<'a> WordSplitter<'a> {
                     }
                 },
                 _ => {
+                    if c == '#' && self.word.is_none() {
+                        self.comment_at.get_or_insert(at);
+                    }
                     self.take_until(b" \t\n\r'\"\\");
                     let part = &self.command[at..self.at];
                     self.word().push_plain(part);
@@ -461,16 +543,7 @@ impl<'a> WordSplitter<'a> {
     /// The word being read, or a new one.
     fn word(&mut self) -> &mut CommandWord {
         let begins_line = std::mem::take(&mut self.is_next_line);
-        self.word.get_or_insert(CommandWord {
-            text: String::new(),
-            is_plain: true,
-            has_operator: false,
-            begins_comment: false,
-            has_expansion: false,
-            has_pattern: false,
-            begins_line,
-            redirects_like_bash: false,
-        })
+        self.word.get_or_insert(CommandWord { is_plain: true, begins_line, ..Default::default() })
     }
 
     fn quoted_word(&mut self) -> &mut CommandWord {
@@ -674,6 +747,10 @@ mod tests {
             ("é \"", "has a \" that is never closed (column 4)"),
             ("\"a\\", "has a \" that is never closed (column 1)"),
             ("\"a\\\"", "has a \" that is never closed (column 1)"),
+            (
+                "a #it's",
+                "has a #, which begins no comment without a shell; remove the comment (column 3)",
+            ),
             ("it's", "has a ' that is never closed (column 3)"),
             ("a b\\", "has a backslash at its end, which escapes nothing (column 4)"),
             ("a\0b", "has a NUL, which is not allowed in an argument (column 2)"),

@@ -18,43 +18,12 @@ use super::fields::part_names::shown_part;
 use super::fields::process::{Executor, Shell};
 use super::fields::recipient::CRONTAB_KEY;
 use super::mask::command::masked;
-use super::script::{bash_for, cut_pipe, cut_word, program_of};
-use super::shell_words::{ShellSyntax, SyntaxKind, command_words, split};
+use super::script::cut_word;
+use super::shell_words::{ShellSyntax, SyntaxKind, command_words, file_name, split};
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, Spec};
 use super::warnings::{same_meaning, unexpanded};
 use crate::{NotificationKind, NotificationRule};
-
-/// Programs that take a pattern for the name of one file.
-const WITHOUT_PATTERNS: [&str; 27] = [
-    "bzip2",
-    "cat",
-    "chgrp",
-    "chmod",
-    "chown",
-    "cp",
-    "du",
-    "gunzip",
-    "gzip",
-    "head",
-    "ln",
-    "ls",
-    "md5sum",
-    "mkdir",
-    "mv",
-    "rm",
-    "rmdir",
-    "sha256sum",
-    "shred",
-    "stat",
-    "tail",
-    "touch",
-    "truncate",
-    "unlink",
-    "wc",
-    "xz",
-    "zstd",
-];
 
 /// Interpreters for which `-c` does not mean that a script follows.
 const WITHOUT_SCRIPT_OPTION: [&str; 12] = [
@@ -79,8 +48,10 @@ pub(super) fn of(spec: &Spec, shell: ShellKey, now: Second) -> Vec<DefinitionErr
     if shell == ShellKey::Missing
         && traps.iter().all(|trap| trap.field.as_deref() != Some("command"))
     {
-        // 0.8.0 has stored comments such as `#old`.
-        traps.extend(unread_syntax(spec, |it| it.kind != SyntaxKind::Comment || it.word == "#"));
+        // 0.8.0 has stored words such as `#old` and `log.?`.
+        traps.extend(unread_syntax(spec, |it| {
+            !matches!(it.kind, SyntaxKind::Comment | SyntaxKind::Choice) || it.word == "#"
+        }));
     }
     if spec.parent_job.is_empty() {
         traps.extend(excluded_time(spec, now));
@@ -101,11 +72,6 @@ pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
         return None;
     }
     let shell = spec.shell.path()?;
-    if spec.shell == Shell::Bash
-        && let Some(trap) = cut_pipe(&spec.command)
-    {
-        return Some(trap);
-    }
     // Cron has run it in the same way, and the reader of crontabs has its own warnings.
     let is_in_cron_dir = !spec.source_file.is_empty() && !spec.source_file.ends_with(".conf");
     if is_in_cron_dir || spec.metadata.contains_key(CRONTAB_KEY) {
@@ -124,10 +90,11 @@ pub(super) fn of_new_command(spec: &Spec, shell: ShellKey) -> Option<DefinitionE
         ShellKey::Given => None,
         ShellKey::Missing => unread_syntax(spec, |_| true),
         ShellKey::Implied => {
-            let argv = spec.argv().unwrap_or_default();
-            let needs_names = WITHOUT_PATTERNS.contains(&program_of(&argv).0);
-            unread_syntax(spec, |it| {
-                it.kind == SyntaxKind::Operator || (it.kind == SyntaxKind::Pattern && needs_names)
+            let needs_names = command_words(&spec.command).is_ok_and(|words| words.needs_names());
+            unread_syntax(spec, |it| match it.kind {
+                SyntaxKind::Operator => true,
+                SyntaxKind::Pattern | SyntaxKind::Choice => needs_names,
+                SyntaxKind::Expansion | SyntaxKind::Comment | SyntaxKind::BuiltIn => false,
             })
         }
     };
@@ -165,12 +132,10 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
     // In JSON, the end of a line begins with a backslash.
     let command = spec.command().json();
     let shell = spec.shell();
-    let signs: &[u8] = match shell.json() {
-        _ if shell.is_default() => b"<>&|;\\",
-        b"\"bash\"" => b"|\\",
-        [b'"', ..] if !shell.json().ends_with(b"/bash\"") => return true,
-        _ => b"\\",
-    };
+    let signs: &[u8] = if shell.is_default() { b"<>&|;\\" } else { b"\\" };
+    if str::from_utf8(shell.json()).is_ok_and(|path| !takes_script(path.trim_matches('"'))) {
+        return true;
+    }
     let is_cut = |[before, sign, after]: &[u8; 3]| {
         *sign == b'&' && !b" &>".contains(before) && !b" &>".contains(after)
     };
@@ -188,14 +153,11 @@ pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
     }
     // Notifications have this text, so it quotes no word: that may be the end of a password.
     let words = command_words(&spec.command).ok()?;
-    let bash = bash_for(&spec.command);
     let why = if words.redirected_file().is_some() {
-        format!("no shell reads it, so the redirection to a file has no effect; add shell = {bash}")
+        "no shell reads it, so the redirection to a file has no effect; add shell = bash"
     } else if words.has_further_commands() {
-        format!(
-            "no shell reads it, so only its first program runs, with the other commands as \
-             arguments; add shell = {bash}, or write them in quotes on one line if that is meant"
-        )
+        "no shell reads it, so only its first program runs, with the other commands as arguments; \
+         add shell = bash, or write them in quotes on one line if that is meant"
     } else {
         return None;
     };
@@ -216,7 +178,11 @@ pub(super) fn unread_syntax(
         return None;
     }
     let words = command_words(&spec.command).ok()?;
-    let ShellSyntax { at, word, .. } = words.shell_syntax().into_iter().find(counts)?;
+    let syntax = words.shell_syntax();
+    let first = syntax.iter().find(|it| counts(it))?;
+    // Without the comment, the redirections before it may be right.
+    let comment = syntax.iter().find(|it| it.kind == SyntaxKind::Comment);
+    let ShellSyntax { at, word, .. } = *comment.unwrap_or(first);
     let is_masked = split(&masked(&spec.command))
         .ok()
         .is_none_or(|shown| shown.get(at).is_none_or(|shown| shown != word));
@@ -226,10 +192,10 @@ pub(super) fn unread_syntax(
     } else {
         quoted(word)
     };
-    let bash = bash_for(&spec.command);
+    let remedy = if comment.is_some() { "remove the comment, or add" } else { "add" };
     let why = format!(
-        "no shell reads it, so the program gets {word} as it stands; add shell = {bash}, or shell \
-         = false if that is meant"
+        "no shell reads it, so the program gets {word} as it stands; {remedy} shell = bash, or \
+         shell = false if that is meant"
     );
     Some(DefinitionError::new("command", why))
 }
@@ -242,7 +208,9 @@ fn may_be_secret(word: &str) -> bool {
         part.len() > 4 && part.contains(char::is_numeric) && part.contains(char::is_alphabetic)
     };
     let has_form =
-        ["/", " ", ".*", "*.", "-*", "_*", "$(", "${", "({"].iter().any(|sign| word.contains(sign))
+        ["/", " ", ".*", "*.", "-*", "_*", ".?", "?.", ".[", "].", ".{", "$(", "${", "({"]
+            .iter()
+            .any(|sign| word.contains(sign))
             || !word.contains(char::is_alphanumeric)
             || SHELL_COMMANDS.contains(&word)
             || word.strip_prefix('#').is_some_and(|rest| rest.chars().all(char::is_lowercase))
@@ -277,7 +245,7 @@ fn unread_interpreter(spec: &Spec) -> Option<DefinitionError> {
     let shell = spec.shell.path()?;
     let mut words = line.split_whitespace().filter(|word| !word.ends_with("/env"));
     let program = words.next()?;
-    let is_same = program.ends_with("sh") || shell.rsplit('/').next() == program.rsplit('/').next();
+    let is_same = program.ends_with("sh") || file_name(shell) == file_name(program);
     if is_same && !words.any(|option| option.starts_with('-') && option.contains('e')) {
         return None;
     }
@@ -291,7 +259,7 @@ fn unread_interpreter(spec: &Spec) -> Option<DefinitionError> {
 
 /// Whether the program at `path` may run the script after `-c`.
 fn takes_script(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path);
+    let name = file_name(path);
     !WITHOUT_SCRIPT_OPTION.contains(&name.trim_end_matches(|c: char| c.is_numeric() || c == '.'))
 }
 
@@ -478,6 +446,11 @@ mod tests {
             ("rm /a/b?.log", [true, false]),
             ("rm /a/b[0-9].log", [true, false]),
             ("rm /a/{b,c}", [true, false]),
+            ("sudo rm -f old?", [true, false]),
+            ("prune logs/a[0-9] b", [true, false]),
+            ("prune a.log.?", [true, false]),
+            ("rm -f 'a.?' b.\\[1]", [false, false]),
+            ("report .[0] task[1] a[b,c] ready? {a,b} [ a.php?b=c host/a?b=c", [false, false]),
             ("rsync -a db1::dumps/* db2:/srv/* /srv", [false, false]),
             ("journalctl --vacuum-time=1d -u shop@*", [false, false]),
             ("ls|wc", [true, false]),
@@ -564,10 +537,8 @@ mod tests {
             (call("project"), ""),
             (json!({"command": "curl a?b&c", "shell": true}), "command: the shell cuts a word"),
             (json!({"command": "print(a&1)", "shell": "/bin/python3"}), ""),
-            (json!({"command": "a | head"}), "add shell = /bin/bash"),
-            (json!({"command": "a | head", "shell": "bash"}), "shell: with pipefail"),
-            (json!({"command": "a | head; b | c", "shell": "bash"}), "command: with pipefail"),
-            (json!({"command": "a | head; b | c", "shell": "/bin/bash"}), ""),
+            (json!({"command": "a | head"}), "add shell = bash"),
+            (json!({"command": "a | head; b | c", "shell": "bash"}), ""),
             (json!({"command": "a\r\nb", "shell": true}), "carriage returns"),
             (json!({"command": "printf 'a\r\nb'", "shell": true}), ""),
             (json!({"command": "#!/bin/bash -eu\na", "shell": true}), "write set -e"),

@@ -18,7 +18,7 @@ use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES, Shell};
 use super::fields::request::has_header;
 use super::fields::value::{MASK, Texts};
-use super::shell_words::command_words;
+use super::shell_words::{command_words, file_name};
 use super::spec::reader::SpecReader;
 use super::spec::{FEW_RETRIES_MAX, NEW_JOB, Spec};
 
@@ -128,7 +128,7 @@ pub(super) fn about_command(command: &str, shell: &Shell) -> Vec<String> {
 /// The warnings about redirections that go wrong in `script`, which the program at `shell` reads.
 pub fn about_redirections(script: &str, shell: &str) -> Vec<&'static str> {
     let mut warnings = Vec::new();
-    let may_be_dash = matches!(shell.rsplit('/').next(), Some("sh" | "dash"));
+    let may_be_dash = matches!(file_name(shell), "sh" | "dash");
     if may_be_dash && command_words(script).is_ok_and(|words| words.redirects_like_bash()) {
         warnings.push(
             "in dash, the /bin/sh of Debian, &> puts the command in the background, so that its \
@@ -276,9 +276,7 @@ fn about_http(spec: &Spec) -> Vec<String> {
 /// Whether `command` may open a login session, to which `pam_systemd` gives a cgroup.
 fn opens_login(command: &str) -> bool {
     let words: Vec<&str> = command.split([' ', '\t', '\n', ';', '&', '|', '(']).collect();
-    let has = |names: &[&str]| {
-        words.iter().any(|word| names.contains(&word.rsplit('/').next().unwrap_or(word)))
-    };
+    let has = |names: &[&str]| words.iter().any(|word| names.contains(&file_name(word)));
     has(&["su"]) || has(&["runuser"]) && has(&["-", "-l", "--login"])
 }
 

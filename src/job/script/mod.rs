@@ -1,4 +1,4 @@
-//! Finds what would go wrong in a command that a shell reads.
+//! Reads a command that is meant for a shell: to find what would go wrong, and to run its pipes.
 //!
 //! The warnings are about a command that can succeed although its work has failed. They are given
 //! when a job is checked or stored, and do not last: the author may know better.
@@ -6,50 +6,49 @@
 mod pipes;
 mod syntax;
 
-use super::error::DefinitionError;
-use super::fields::process::{BASH, BASH_WORD};
-use super::shell_words::{CommandWords, command_words};
-pub(super) use pipes::program_of;
-use pipes::{Pipes, SOURCES, STORES};
-use syntax::Script;
+use super::shell_words::{file_name, program_of};
+pub(super) use pipes::bash_arguments;
+use syntax::{Command, Script};
 
 /// The shells whose syntax is that of `sh`.
 pub const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"];
-/// Programs that log whatever they get, and so succeed after any failure. `mail` is not among them,
-/// because somebody reads that.
-const LOGS: [&str; 3] = ["logger", "tee", "ts"];
-const OPERATORS: [&str; 3] = ["&&", "||", "|"];
-/// The words that may precede a program.
-const KEYWORDS: [&str; 7] = ["!", "{", "(", "if", "then", "else", "do"];
+/// Programs that store or log whatever they get, and so succeed after any failure. `mail` is not
+/// among them, because somebody reads that.
+const SINKS: [&str; 16] = [
+    "aws", "bzip2", "gpg", "gzip", "logger", "lz4", "lzop", "openssl", "pbzip2", "pigz", "rclone",
+    "split", "tee", "ts", "xz", "zstd",
+];
+/// Programs that only produce the input of a pipe or cut it short, and do not fail.
+const SOURCES: [&str; 5] = ["date", "echo", "head", "printf", "yes"];
+/// The status of a command that SIGPIPE has ended.
+const BROKEN_PIPE: i32 = 141;
 
-/// The value of `shell` with which bash should run `script`: the path if `pipefail` can only harm.
-pub fn bash_for(script: &str) -> &'static str {
-    let pipes = Pipes::of(&Script::read(script));
-    if pipes.is_cut && !pipes.needs_pipefail { BASH } else { BASH_WORD }
-}
-
-/// Why `script` would go wrong with `shell = bash`. The error is about that key if another value
-/// mends it; the dashboard then chooses that value.
-pub(super) fn cut_pipe(script: &str) -> Option<DefinitionError> {
-    let pipes = Pipes::of(&Script::read(script));
-    if !pipes.is_cut {
-        return None;
-    }
-    let why = "with pipefail, a pipe fails when its reader has had enough, as with yes, head or \
-               grep -q";
-    Some(if pipes.needs_pipefail {
-        let remedy =
-            "another pipe needs that option, so write this one as in { ls || true; } | head";
-        DefinitionError::new("command", format!("{why}; {remedy}"))
+/// How a healthy command of a pipe may have made bash end `script` with the status `code`.
+pub fn about_failed_pipe(script: &str, code: i32) -> Option<&'static str> {
+    let read = Script::read(script);
+    let pipes = Vec::from_iter(read.pipelines.iter().filter(|it| it.commands.len() > 1));
+    let is_grep = |command: &Command| command.program().ends_with("grep");
+    if code == BROKEN_PIPE && script.contains('|') {
+        Some(
+            "a command of its pipe was ended because the next one read no more; if that is normal, \
+             write it as { COMMAND || [ $? = 141 ]; }",
+        )
+    } else if code == 1 && pipes.iter().any(|pipe| pipe.commands.iter().rev().skip(1).any(is_grep))
+    {
+        Some(
+            "that may be the status of any command in its pipe, also of a grep that finds nothing; \
+             if that is normal, write it as { grep ... || [ $? = 1 ]; }",
+        )
+    } else if pipes.is_empty() {
+        None
     } else {
-        DefinitionError::new("shell", format!("{why}; set shell = {BASH}, which leaves that out"))
-    })
+        Some("that may be the status of any command in its pipe")
+    }
 }
 
 /// Why the program at `shell` would run only a part of a word in `script`.
 pub fn cut_word(script: &str, shell: &str) -> Option<&'static str> {
-    let shell = shell.rsplit('/').next().unwrap_or(shell);
-    if !POSIX_SHELLS.contains(&shell) || !Script::read(script).has_cut_word {
+    if !POSIX_SHELLS.contains(&file_name(shell)) || !Script::read(script).has_cut_word {
         return None;
     }
     Some(
@@ -66,101 +65,63 @@ pub fn about_script(
     [to_use_bash, to_fail_pipe]: [&str; 2],
 ) -> Vec<String> {
     let mut warnings = Vec::new();
-    let Ok(words) = command_words(script) else { return warnings };
-    let shell = shell.rsplit('/').next().unwrap_or(shell);
+    let shell = file_name(shell);
     let may_be_dash = matches!(shell, "sh" | "dash");
-    let commands = commands_of(&words);
+    if !may_be_dash && shell != "bash" {
+        return warnings;
+    }
     let reads_status = script.contains("pipefail") || script.contains("PIPESTATUS");
-    if (may_be_dash || shell == "bash")
-        && !reads_status
-        && hides_failure(&commands)
-        && bash_for(script) == BASH_WORD
-    {
+    let script = Script::read(script);
+    if !reads_status && script.pipelines.iter().any(|it| hides_failure(&it.commands)) {
         warnings.push(format!(
             "only the last command of a pipe gives the exit code, so a failure before the | counts \
              as a success; {to_fail_pipe}"
         ));
     }
-    if may_be_dash && let Some(syntax) = commands.iter().find_map(SimpleCommand::bash_syntax) {
+    if may_be_dash
+        && let Some(syntax) = script.commands().find_map(bash_words).or(script.bash_syntax)
+    {
         let why = format!("dash, the /bin/sh of Debian, does not know {syntax}");
         warnings.push(format!("{why}; set {to_use_bash}"));
     }
     warnings
 }
 
-/// A program with its arguments. A word with quotes is empty.
-#[derive(Default)]
-struct SimpleCommand<'a> {
-    words: Vec<&'a str>,
-    /// Whether it reads the output of the one before.
-    is_piped: bool,
-}
-
-impl SimpleCommand<'_> {
-    fn program(&self) -> &str {
-        let mut words = self.words.iter().skip_while(|word| word.contains('='));
-        words.next().and_then(|word| word.rsplit('/').next()).unwrap_or_default()
-    }
-
-    fn bash_syntax(&self) -> Option<&'static str> {
-        let has = |wanted: fn(&str) -> bool| self.words.iter().any(|word| wanted(word));
-        let is_file = |word: &str| !word.starts_with(|c: char| c.is_ascii_digit() || c == '-');
-        let redirects_both = self.words.iter().enumerate().any(|(at, word)| {
-            let file = word.strip_prefix(">&");
-            let file = if file == Some("") { self.words.get(at + 1).copied() } else { file };
-            file.is_some_and(is_file)
-        });
-        match self.program() {
-            "source" => Some("source"),
-            "[[" => Some("[["),
-            "[" | "test" if has(|word| word == "==") => Some("== in a test"),
-            "set" if has(|word| word == "pipefail") => Some("pipefail"),
-            _ if redirects_both => Some(">& with a file"),
-            _ if has(|word| word.starts_with("<<<")) => Some("<<<"),
-            _ if has(|word| word.contains("${RANDOM:0")) => Some("${RANDOM:0:N}"),
-            _ if has(|word| word.starts_with("<(") || word.starts_with(">(")) => Some("<( and >("),
-            _ => None,
-        }
+/// The words of `command` that only bash knows.
+fn bash_words(command: &Command) -> Option<&'static str> {
+    let (program, args) = program_of(&command.words);
+    let has = |wanted: &str| args.iter().any(|arg| arg == wanted);
+    match program {
+        "source" => Some("source"),
+        "[" | "test" if has("==") => Some("== in a test"),
+        "set" if has("pipefail") => Some("pipefail"),
+        _ => None,
     }
 }
 
-fn commands_of(words: &CommandWords) -> Vec<SimpleCommand<'_>> {
-    let mut commands = Vec::new();
-    let mut command = SimpleCommand::default();
-    let mut is_comment = false;
-    for (word, begins_line) in words.unquoted() {
-        if begins_line {
-            is_comment = false;
-            commands.push(std::mem::take(&mut command));
-        }
-        is_comment |= word.starts_with('#');
-        if is_comment {
-            continue;
-        }
-        let is_separator =
-            OPERATORS.contains(&word) || (command.words.is_empty() && KEYWORDS.contains(&word));
-        if !is_separator {
-            command.words.push(word.trim_end_matches(';'));
-        }
-        if is_separator || word.ends_with(';') {
-            commands.push(std::mem::take(&mut command));
-            command.is_piped = word == "|";
-        }
-    }
-    commands.push(command);
-    commands
-}
-
-fn hides_failure(commands: &[SimpleCommand<'_>]) -> bool {
-    commands.array_windows().any(|[source, sink]| {
-        let is_sink = STORES.contains(&sink.program()) || LOGS.contains(&sink.program());
-        sink.is_piped && is_sink && !SOURCES.contains(&source.program())
+fn hides_failure(pipe: &[Command]) -> bool {
+    pipe.array_windows().any(|[source, sink]| {
+        SINKS.contains(&sink.program()) && !SOURCES.contains(&source.program())
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cause_of_a_failure_names_a_healthy_command_of_a_pipe() {
+        for (script, code, wanted) in [
+            ("a | grep b | c # it's", 1, "a grep that finds nothing"),
+            ("n=$(zgrep a b|wc -l)", 1, "a grep that finds nothing"),
+            ("a | grep b | c", 2, "any command in its pipe"),
+            ("eval 'a | head'", 141, "|| [ $? = 141 ]"),
+            ("grep a b || c 'd | e'", 1, ""),
+        ] {
+            let found = about_failed_pipe(script, code).unwrap_or_default();
+            assert!(found.contains(wanted) && found.is_empty() == wanted.is_empty(), "{script}");
+        }
+    }
 
     #[test]
     fn a_hidden_failure_and_the_syntax_of_bash_get_a_warning() {

@@ -29,6 +29,7 @@ use super::fields::processors::Processors;
 use super::fields::secrets::Secrets;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
+use super::script::bash_arguments;
 use super::shell_words::command_words;
 use crate::Feature;
 use reader::{SpecReader, StoredValue};
@@ -613,9 +614,10 @@ impl Spec {
         if let Some(shell) = self.shell.path() {
             let mut argv = vec![shell.to_owned()];
             if self.shell == Shell::Bash {
-                argv.extend(["-o".into(), "pipefail".into()]);
+                argv.extend(bash_arguments(shell, &self.command));
+            } else {
+                argv.extend(["-c".into(), self.command.clone()]);
             }
-            argv.extend(["-c".into(), self.command.clone()]);
             return Ok(argv);
         }
         let words = command_words(&self.command)?.into_argv();

@@ -8,8 +8,7 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
-use bellwether_job::script::bash_for;
-use bellwether_job::shell_words::{SyntaxKind, command_words, shell_word};
+use bellwether_job::shell_words::{SyntaxKind, command_words, file_name, shell_word};
 
 use crate::client::ApiRequest;
 use crate::client::failure::Failure;
@@ -48,8 +47,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     keys.insert("name".into(), line.arg(0).into());
     keys.insert("schedule".into(), line.arg(1).into());
     let words = line.args.get(2..).unwrap_or_default();
-    let command = command(words);
-    keys.insert("command".into(), command.as_str().into());
+    keys.insert("command".into(), command(words).into());
     for (option, value) in &line.options {
         let Some(key) = option.job_key else { continue };
         if key == "processors"
@@ -93,7 +91,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         return Ok(keys.into());
     }
     if has_command {
-        keys.entry("shell").or_insert(bash_for(&command).into());
+        keys.entry("shell").or_insert("bash".into());
     } else if keys.get("executor").is_none_or(|executor| executor == "shell") {
         return Err("COMMAND is missing; give it after --, or give --url or --unit".into());
     }
@@ -141,15 +139,14 @@ fn check_operators(words: &[String]) -> Result<(), String> {
 
 /// Refuses one of several words that a shell is meant to expand. [`command`] would quote it.
 fn check_expansions(words: &[String]) -> Result<(), String> {
-    let has_own_syntax =
-        |word: &String| word.rsplit('/').next().is_some_and(|it| WITH_OWN_SYNTAX.contains(&it));
+    let has_own_syntax = |word: &String| WITH_OWN_SYNTAX.contains(&file_name(word));
     if words.len() < 2 || words.iter().any(has_own_syntax) {
         return Ok(());
     }
     let script = Vec::from_iter(words.iter().map(|word| left_to_shell(word))).join(" ");
     let Ok(read) = command_words(&script) else { return Ok(()) };
     for syntax in read.shell_syntax() {
-        if matches!(syntax.kind, SyntaxKind::Pattern | SyntaxKind::Expansion) {
+        if matches!(syntax.kind, SyntaxKind::Pattern | SyntaxKind::Choice | SyntaxKind::Expansion) {
             return Err(format!(
                 "{} would not be expanded; give the whole COMMAND as one word, in quotes, or add \
                  --shell false if that is meant",

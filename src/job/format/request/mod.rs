@@ -31,7 +31,7 @@ use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
-use crate::script::{about_script, bash_for};
+use crate::script::about_script;
 use crate::shell_words::{SyntaxKind, command_words};
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::traps::ShellKey;
@@ -349,8 +349,7 @@ fn about_command(spec: &Spec, shell_key: ShellKey) -> Vec<String> {
     if spec.shell != Shell::Bash
         && let Some(shell) = spec.shell.path()
     {
-        let to_use_bash = format!("shell = {}", bash_for(&spec.command));
-        for warning in about_script(&spec.command, shell, [&to_use_bash, "set shell = bash"]) {
+        for warning in about_script(&spec.command, shell, ["shell = bash", "set shell = bash"]) {
             warnings.push(format!("command: {warning}"));
         }
     }
@@ -701,7 +700,10 @@ fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), Defini
         let detail = format!("is missing; give the program to run{suggestion}");
         return Err(DefinitionError::new("command", detail));
     }
-    spec.argv().map(|_| ()).map_err(|why| DefinitionError::at("command", &why))
+    if spec.shell == Shell::None {
+        spec.argv().map_err(|why| DefinitionError::at("command", &why))?;
+    }
+    Ok(())
 }
 
 fn check_times(spec: &Spec) -> Result<(), DefinitionError> {
