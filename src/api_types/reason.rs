@@ -14,6 +14,7 @@ use bellwether_base::text::shortened;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::{CallResult, EmptyingRedirect};
+use bellwether_job::script::about_failed_pipe;
 use bellwether_job::shell_words::command_words;
 use bellwether_job::warnings::lasting;
 use bellwether_job::{Shell, SpecReader};
@@ -31,8 +32,6 @@ const QUOTE_MAX_BYTES: usize = 1_024;
 const ENOENT: i32 = 2;
 const EAGAIN: i32 = 11;
 const SIGKILL: i32 = 9;
-/// The status of a command that SIGPIPE has ended.
-const BROKEN_PIPE: i32 = 141;
 const SIGXCPU: i32 = 24;
 /// Signals with which programs crash when they get no memory: SIGILL, SIGTRAP, SIGABRT, SIGBUS and
 /// SIGSEGV.
@@ -227,17 +226,10 @@ impl Cause {
     fn pipe(&self) -> Option<&'static str> {
         let mut spec = SpecReader::new(&self.spec);
         let command = spec.command();
-        if spec.shell().try_get()? != Shell::Bash || !command_words(&command.get()).ok()?.has_pipe()
-        {
+        if spec.shell().try_get()? != Shell::Bash {
             return None;
         }
-        match self.ending.exit_code? {
-            BROKEN_PIPE => Some(
-                "a command of its pipe was ended because the next one read no more; if that is \
-                 normal, write it as in { ls || true; } | head",
-            ),
-            _ => Some("that may be the status of any command in its pipe"),
-        }
+        about_failed_pipe(&command.get(), self.ending.exit_code?)
     }
 
     /// Why the output may not tell what has gone wrong.

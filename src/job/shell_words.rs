@@ -234,11 +234,6 @@ impl CommandWords {
         discarded_by(&self.words[self.end..])
     }
 
-    /// Whether a shell would connect two of its commands by a pipe.
-    pub fn has_pipe(&self) -> bool {
-        self.words.iter().any(|word| word.has_operator && word.text.replace("||", "").contains('|'))
-    }
-
     /// The first word without quotes that has a character which people take for another one, and
     /// that character. Programs for texts put them into commands: a long dash before an option, or
     /// a no-break space.
