@@ -84,7 +84,7 @@ fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
 fn append_end(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
     let ending = Ending {
         output_bytes: total as u64,
-        ..Ending::decided(end, bellwether_scheduler::store::Reason::Killed, Wall(0))
+        ..Ending::decided(end, Reason::Killed, Wall(0))
     };
     let finished = Finished { run: run_on(of), ending, tail: Vec::new() };
     node.append(Record::Finished(finished), "test");
