@@ -1,5 +1,6 @@
 //! Tells the audit log what only the agent knows: that it starts and stops, and who has access.
 
+use bellwether_consensus::mesh::seal::Keyring;
 use bellwether_scheduler::audit::{AccessRule, AccessSource, AuditTask, NodeAction, NodeEvent};
 
 use super::Agent;
@@ -23,7 +24,7 @@ impl Agent<'_> {
         }
     }
 
-    /// Logs what has changed in the files that give access to the API.
+    /// Logs what has changed in the files that give access to the API and the cluster.
     pub(super) fn audit_access(&self) {
         self.note(NodeEvent::Access(AccessSource::Tokens, self.conns.token_rules()));
         let mut rules = Vec::new();
@@ -33,6 +34,9 @@ impl Agent<'_> {
         }
         if rules.is_empty() && self.conns.tls().is_some() {
             rules.push(AccessRule::new("client-cert-auth", "false"));
+        }
+        if let Some(peers) = &self.peers {
+            rules.extend(key_rules(peers.mesh.ring()));
         }
         self.note(NodeEvent::Access(AccessSource::Certificates, rules));
     }
@@ -49,4 +53,18 @@ impl Agent<'_> {
     fn note(&self, event: NodeEvent) {
         self.audit.push(AuditTask::Note(self.now.wall, event));
     }
+}
+
+/// Each key by its public id, and which key of a file is the first, with which the node seals.
+fn key_rules(Keyring { gossip, server, worker }: &Keyring) -> Vec<AccessRule> {
+    let mut rules = Vec::new();
+    for (name, keys) in [("cluster key", gossip), ("server key", server), ("worker key", worker)] {
+        for (position, id) in keys.iter().flat_map(|keys| keys.ids()).enumerate() {
+            rules.push(AccessRule::new(name, id.to_string()));
+            if position == 0 {
+                rules.push(AccessRule::new(format!("first {name}"), id.to_string()));
+            }
+        }
+    }
+    rules
 }

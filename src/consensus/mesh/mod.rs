@@ -291,6 +291,11 @@ impl Mesh {
         Ok(mesh)
     }
 
+    /// The keys of this node.
+    pub fn ring(&self) -> &Keyring {
+        &self.ring
+    }
+
     /// Replaces the keys of this node. Closes all streams whose keys are no longer valid, because a
     /// removed key may have been stolen.
     pub fn set_ring(&mut self, ring: Keyring) {

@@ -80,7 +80,7 @@ pub enum AccessSource {
     Settings,
     /// The token file.
     Tokens,
-    /// The certificates that clients are checked against.
+    /// The certificates that clients are checked against, and the keys of the node.
     Certificates,
     /// The users in the launcher's policy.
     Policy,

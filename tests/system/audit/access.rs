@@ -108,3 +108,28 @@ fn a_worker_that_joins_and_the_client_that_makes_it_leave_are_logged() {
     let script = r#"grep "\"user\":\"$(id -un)\".*\"action\":\"leave\"" $DIR/audit/node-*"#;
     check(&worker, script, 0, &[]);
 }
+
+#[test]
+fn each_step_of_a_rotation_of_keys_is_logged() {
+    let home = tempfile::tempdir().expect("room");
+    let net = Net::draw();
+    let paths = ["old", "new"].map(|name| home.path().join(name));
+    let [old, new] = paths.each_ref().map(|path| {
+        make_key(&program(), path);
+        fs::read_to_string(path).expect("a key")
+    });
+    let bound = Agent::builder().flag("--bind-addr", &net.address(1));
+    let mut agent = bound.flag("--encrypt-file", &paths[0].display().to_string()).start();
+    let first = ["node grant cluster key: ", "node grant first cluster key: "];
+    let mut known = expect(&agent, "node", 0, &["node start", first[0], first[1]]);
+    for (keys, wanted) in [
+        (format!("{old}{new}"), &["node grant cluster key: "][..]),
+        (format!("{new}{old}"), &["node revoke first cluster key: ", first[1]]),
+        (new.clone(), &["node revoke cluster key: "]),
+    ] {
+        fs::write(&paths[0], keys).expect("room");
+        agent.signal(libc::SIGHUP);
+        known = expect(&agent, "node", known, wanted);
+    }
+    check(&agent, &format!("! grep -rF '{}' $DIR/audit", new.trim()), 0, &[]);
+}
