@@ -538,3 +538,16 @@ fn the_only_due_time_of_a_job_is_not_suspended_unnoticed() {
     world.body("POST /v1/jobs/a/enable", 200);
     check(&mut world, "", "disabled", &["It was due at 2026-06-01 12:30"]);
 }
+
+#[test]
+fn the_schedule_is_the_present_one_unless_the_question_has_a_time() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    pass(&mut world, 70);
+    world.skip("a", at(60).second(), SkipReason::WindowPassed);
+    world.talk(&[
+        (&define("a", r#""schedule":"5 * * * *""#), "201"),
+        ("GET /v1/jobs/a/why", r#"200 | ~ "schedule":"5 * * * *""#),
+        ("GET /v1/jobs/a/why?at=2026-06-01T13:00:00Z", r#"200 | ~ "schedule":"0 * * * *""#),
+    ]);
+}

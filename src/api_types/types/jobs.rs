@@ -114,7 +114,7 @@ json_struct! {
         pub at: Wall,
         /// The time zone of the times in the text.
         pub timezone: JsonStr<'a>,
-        /// The schedule of the job at that time.
+        /// The schedule of the job at the time in the query, or else its present one.
         pub schedule: Option<JsonStr<'a>>,
         /// When the cluster decided this.
         #[serde(with = "rfc3339")]

@@ -89,6 +89,7 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     let wording = Wording { zone: zone_of(view, &job.timing), reader };
     let mut reply = question.reply(explained, wording);
     if matches!(subject, Subject::Latest) {
+        reply.schedule = Some(job.timing.schedule.clone());
         let open = job.incidents().open();
         let listed = open.iter().take(INCIDENTS_MAX);
         reply.incidents = listed.map(|incident| incidents::object(view, job, incident)).collect();
