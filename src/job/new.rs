@@ -2,6 +2,7 @@
 //! These jobs still load, can be changed, and come back from a backup.
 
 use bellwether_base::text::quoted;
+use bellwether_cron::explain::DaySteps;
 
 use super::error::DefinitionError;
 use super::fields::config::{CALLBACK_KEYS, URL};
@@ -11,6 +12,7 @@ use super::fields::process::Executor;
 use super::fields::request;
 use super::fields::url::Url;
 use super::spec::Spec;
+use super::spec::reader::SpecReader;
 
 impl Spec {
     /// Checks the values that the job does not have yet. `stored` is its canonical form, if it
@@ -37,6 +39,17 @@ impl Spec {
         }
         if self.executor == Executor::Http {
             self.check_new_request(stored)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a new schedule that has other days in Dkron, whose clients may post it.
+    pub(super) fn check_day_steps(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
+        if self.parent_job.is_empty()
+            && let Some(steps) = DaySteps::of(&self.schedule)
+            && stored.is_none_or(|it| SpecReader::new(it).schedule().get() != self.schedule)
+        {
+            return Err(DefinitionError::new("schedule", steps.to_string()));
         }
         Ok(())
     }

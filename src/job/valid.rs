@@ -55,6 +55,7 @@ impl ValidJob {
     /// The first trap. If the command is unchanged, those that `status` reports do not count, and
     /// neither does the [`command_trap`](Self::command_trap).
     pub fn check_traps(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
+        self.spec.check_day_steps(stored)?;
         let Some(first) = self.traps.first().or(self.command_trap.as_ref()) else { return Ok(()) };
         let Spec { command, shell, executor, .. } = &self.spec;
         let Some(stored) = stored.and_then(|it| Spec::from_bytes(it).ok()) else {

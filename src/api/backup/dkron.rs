@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use bellwether_base::text::quoted;
+use bellwether_cron::explain::DaySteps;
 
 /// Keys that all job objects of bellwether have, and none of Dkron.
 const OWN_KEYS: [&str; 3] = ["created_at", "start_deadline", "version"];
@@ -34,22 +35,17 @@ fn same_times(schedule: &str, is_dkron_2: bool) -> Option<String> {
         // The first field is always the second; the weekday may be missing.
         fields.push("*".into());
     }
-    let [_, _, hour, day, month, weekday] = &mut fields[..] else { return None };
+    let [_, _, hour, _, month, _] = &mut fields[..] else { return None };
     for field in [hour, month] {
         if field == "?" {
             *field = "*".into();
         }
     }
-    // There, a step restricts a day field, so that a day need match only one of the two.
-    let is_any = |field: &str| matches!(field, "*" | "?" | "*/1");
-    if is_dkron_2 && !is_any(day) && !is_any(weekday) {
-        *day = day.replace("*/", "1-31/");
-        *weekday = weekday.replace("*/", "0-6/");
+    let same = [zone.join(" "), fields.join(" ")].join(" ").trim_start().to_owned();
+    if let Some(steps) = DaySteps::of(&same) {
+        return Some(if is_dkron_2 { steps.either } else { steps.both });
     }
-    if fields == given {
-        return None;
-    }
-    Some([zone.join(" "), fields.join(" ")].join(" ").trim_start().to_owned())
+    if fields == given { None } else { Some(same) }
 }
 
 #[cfg(test)]
@@ -64,7 +60,7 @@ mod tests {
             ("0 12 ? * ? *", true, "0 12 * * * *"),
             ("0 0 0 */2 * MON", true, "0 0 0 1-31/2 * MON"),
             ("0 0 0 13 * */2", true, "0 0 0 13 * 0-6/2"),
-            ("0 0 0 */2 * MON", false, ""),
+            ("0 0 0 */2 * MON", false, "0 0 */2 * MON"),
             ("0 0 0 */2 * ?", true, ""),
             ("0 0 2 * * *", true, ""),
             ("@every 1h", true, ""),

@@ -6,6 +6,7 @@
 
 mod clock;
 mod days;
+mod steps;
 mod traps;
 mod words;
 
@@ -13,6 +14,7 @@ use super::calendar::Calendar;
 use super::{Expression, ExpressionKind, Zone, civil};
 use bellwether_base::english::{all_of, counted};
 use bellwether_base::time::Second;
+pub use steps::DaySteps;
 
 /// The explanation of a schedule.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,7 +48,8 @@ pub fn about_days(expression: &Expression) -> Option<String> {
 
 /// How Dkron reads `schedule`, if that differs.
 pub fn differs_in_dkron(schedule: &str) -> Option<String> {
-    traps::seconds_first(&super::parse(schedule).ok()?).or_else(|| traps::step_of_days(schedule))
+    traps::seconds_first(&super::parse(schedule).ok()?)
+        .or_else(|| DaySteps::of(schedule).map(|steps| steps.to_string()))
 }
 
 /// The due times of `expression` in words, see [`Explanation::sentence`].

@@ -74,19 +74,6 @@ pub(super) fn seconds_first(expression: &Expression) -> Option<String> {
     }
 }
 
-/// For Dkron 2 and later, a day field such as `*/2` is restricted, unlike for cron.
-pub(super) fn step_of_days(schedule: &str) -> Option<String> {
-    let fields: Vec<&str> = schedule.split_whitespace().collect();
-    let [.., _, _, _, day, _, weekday] = fields[..] else { return None };
-    let is_any = |field| matches!(field, "*" | "?" | "*/1");
-    if is_any(day) || is_any(weekday) || !(day.starts_with("*/") || weekday.starts_with("*/")) {
-        return None;
-    }
-    let warning = "a day must match both day fields, but in Dkron 2 and later only one; for that, \
-                   write a range in place of the *, as in 1-31/2";
-    Some(warning.to_owned())
-}
-
 pub(super) fn either_day(calendar: &Calendar) -> Option<String> {
     if !calendar.either {
         return None;
