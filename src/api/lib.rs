@@ -36,6 +36,7 @@ pub use auth::scope::Scope;
 pub use auth::sign_on::{ProxyRole, signed_on};
 pub use auth::token_check::{CheckedToken, TokenCheck};
 pub use auth::tokens::{ApiToken, TokenFileError, TokenRights, read_tokens, token_line};
+pub use backup::former::FormerServers;
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, Uploader, streamed};

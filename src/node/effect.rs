@@ -67,6 +67,8 @@ pub enum Input {
     Spool(NodeId, u64, OutputPart),
     /// What [`Effect::Measure`] has requested for this request.
     Measured(RequestId, Box<SystemMeasures>),
+    /// The first address of an [`Effect::Probe`] that has accepted a connection, if any.
+    Probed(RequestId, Option<core::net::SocketAddr>),
     /// A report of the audit log.
     Audit(ArchiveEvent),
     /// A message from the launcher, or the end of the connection to it.
@@ -226,6 +228,8 @@ pub enum Effect {
     ReadSpool(NodeId, OutputQuestion),
     /// Measure what the response to this request needs, and return it with [`Input::Measured`].
     Measure(RequestId),
+    /// Try to connect to these addresses for a restore, and report with [`Input::Probed`].
+    Probe(RequestId, Vec<core::net::SocketAddr>),
     /// Wait for the next piece of the body of a restore, and return it with [`Input::Body`]. For
     /// any other request, only report with [`Input::Body`] when the client sends nothing more.
     ReadBody(RequestId),

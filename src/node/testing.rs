@@ -160,6 +160,7 @@ pub(super) fn sync_one(node: &mut Node, answers: &mut Vec<Response>) -> bool {
             | Effect::ReadRecords(_)
             | Effect::ReadBody(_)
             | Effect::Measure(_)
+            | Effect::Probe(..)
             | Effect::ReadSnapshot(..)
             | Effect::Send(..)
             | Effect::StreamReady(_)

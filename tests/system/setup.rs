@@ -242,6 +242,10 @@ fn a_rebuilt_server_cannot_restore_while_its_former_cluster_responds() {
     for line in [&restore, &format!("{restore} --replace --yes"), "restore -"] {
         rebuilt.run_without_effect(line, 1, "cluster join");
     }
+    let text = fs::read_to_string(&backup).expect("the backup");
+    let refusal = rebuilt.agent.unix().post("/v1/restore", text).expect(409).text();
+    assert!(refusal.contains("still responds"), "{refusal}");
+    assert_eq!(rebuilt.agent.get("/v1/jobs").text().trim(), "[]");
     Host::install(&net, 4, "").run(&restore, 0, "1 created");
     second.agent.stop();
     rebuilt.run_without_effect(&restore, 1, &format!("cluster join {} --reset", third.address));

@@ -50,6 +50,7 @@ use super::net::listener::Listener;
 use super::net::peers::PeerSockets;
 use super::net::pool;
 use super::net::pool::Conns;
+use super::net::probe::Probes;
 use super::outages::OutageSender;
 use super::processes::launcher_client::LauncherLink;
 use super::processes::orphans;
@@ -118,6 +119,7 @@ pub(super) struct Agent<'a> {
     disk: Disk,
     audit: AuditWriter,
     meter: Meter,
+    probes: Probes,
     node: Node,
     /// The connections to other nodes; `None` for a cluster of one node.
     peers: Option<PeerSockets>,
@@ -238,6 +240,9 @@ impl Agent<'_> {
             self.input(Input::Audit(event));
         }
         self.take_measures();
+        while let Some((request, responding)) = self.probes.poll() {
+            self.input(Input::Probed(request, responding));
+        }
         if self.accounts.poll() {
             self.apply_socket_roles();
         }
@@ -317,6 +322,11 @@ impl Agent<'_> {
                 }
                 Effect::ReadRecords(from) => self.read(Read::Records(from)),
                 Effect::Measure(id) => self.meter.request(id, self.now.mono),
+                Effect::Probe(id, addresses) => {
+                    if let Err(why) = self.probes.start(id, addresses) {
+                        error!(why:%; "cannot look for the servers of a backup");
+                    }
+                }
                 Effect::ReadBody(id) => {
                     let token = self.conns.read_body(id, &mut requests);
                     self.dirty.extend(token);

@@ -37,6 +37,7 @@ use crate::net::accounts::SocketAccounts;
 use crate::net::dns::NameLookup;
 use crate::net::local_users::LocalUsers;
 use crate::net::pool::Conns;
+use crate::net::probe::Probes;
 use crate::net::route;
 use crate::outages::OutageSender;
 use crate::processes::launcher_client::LauncherLink;
@@ -123,6 +124,7 @@ impl<'a> Agent<'a> {
             watches: Watches::default(),
             disk,
             audit,
+            probes: Probes::new(Arc::clone(&waker)),
             meter: Meter::new(&opened.dir, waker),
             node,
             peers,

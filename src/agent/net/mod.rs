@@ -4,6 +4,7 @@
 //! The `pool` then holds its `connection`, whose `socket` may use `tls`. `access` says what the
 //! client may do at each moment, with the help of `accounts` and `local_users`. `peers` has the
 //! sockets between nodes, `dns` looks up the nodes to join, and `route` the address of this one.
+//! `probe` looks for the servers of a backup.
 
 pub(super) mod access;
 pub(super) mod accounts;
@@ -15,6 +16,7 @@ mod login;
 mod owner;
 pub(super) mod peers;
 pub(super) mod pool;
+pub(super) mod probe;
 mod received;
 pub(super) mod route;
 mod socket;

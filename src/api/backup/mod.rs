@@ -7,16 +7,21 @@
 //! allowed to leave out the invalid ones.
 //!
 //! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
-//! `decisions` what else comes back, `settle` makes the last checks, and the `report` is the
-//! response.
+//! `decisions` what else comes back, `callbacks` what must not, `former` and `settle` make the last
+//! checks, `refusals` collects the invalid jobs, `unrun` reports the work that is passed over, and
+//! the `report` is the response.
 
+mod callbacks;
 mod decisions;
 mod dkron;
+pub(super) mod former;
 mod locks;
 pub(super) mod plan;
 pub(super) mod reader;
+mod refusals;
 pub(super) mod report;
 pub(super) mod settle;
+mod unrun;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,10 +31,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::change::Times;
-use super::error::{ApiError, ErrorCode, Remedy};
+use super::error::{ApiError, ErrorCode};
 use super::jobs::control::suspension::Terms;
 use super::jobs::deferred;
 use super::jobs::definition::{OldZones, context, invalid, launcher_warning, stored_hosts};
+use super::jobs::edit::overdue;
 use super::jobs::edit::round_trip::keep_default_run_on;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
@@ -40,16 +46,19 @@ use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
-use bellwether_job::warnings::{lasting, limited};
+use bellwether_job::warnings::{NEVER_FIRES, lasting, limited};
 use bellwether_job::{Context, Counts, Draft, Hosts, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
 use bellwether_scheduler::store::{
-    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored,
+    BACKUPS_MAX, JOBS_MAX, JobPut, Record, RequestKey, RestoreCommit, RestorePart, Restored,
     STAGED_MAX_BYTES,
 };
+use callbacks::{Callbacks, Fate};
 use decisions::{Decisions, FileJob};
+use former::FormerServers;
 use plan::RestorePlan;
 use reader::{ObjectReader, ReadStep, TextPosition, malformed};
 use report::RestoreResults;
+use unrun::Unrun;
 
 /// The path of the route.
 const RESTORE_PATH: &str = "/v1/restore";
@@ -111,6 +120,9 @@ pub struct Restore {
     /// Those of them that stay as they are, or do not exist.
     skipped: Vec<String>,
     decisions: Decisions,
+    callbacks: Callbacks,
+    unrun: Unrun,
+    former_servers: Option<FormerServers>,
     /// Whether invalid jobs are left out.
     partial: bool,
     /// The number of these jobs that did not exist when they were read.
@@ -176,6 +188,9 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         of_files: 0,
         skipped: Vec::new(),
         decisions: Decisions::new(),
+        callbacks: Callbacks::default(),
+        unrun: Unrun::default(),
+        former_servers: None,
         partial,
         new: 0,
         warnings: BTreeMap::new(),
@@ -219,7 +234,7 @@ impl Restore {
 
     /// About how much memory the jobs so far and the response about them take, in bytes.
     pub fn bytes(&self) -> usize {
-        let refused = self.refused.len() + self.refused_more;
+        let refused = self.refused.len() + self.refused_more + self.callbacks.left_out().len();
         self.staged_bytes + self.plan.rows_bytes + refused * REFUSED_BYTES
     }
 
@@ -280,9 +295,25 @@ impl Restore {
         idempotency::repeat(&view.within(self.scope()), &key, style).map_or(Ok(()), Err)
     }
 
-    /// Whether jobs have to be deleted when the others are in force.
-    pub fn prunes(&self) -> bool {
-        !self.plan.pruned.is_empty()
+    /// The servers that must not respond. They are returned once, after the first line is read.
+    pub fn take_former_servers(&mut self) -> Option<FormerServers> {
+        self.former_servers.take()
+    }
+
+    /// Whether jobs have to be deleted or reported when the others are in force.
+    pub fn has_follow_up(&self) -> bool {
+        !self.plan.pruned.is_empty() || !self.unrun.is_empty()
+    }
+
+    /// The idempotency key for the next commit, if that is the last record of the restore.
+    pub fn final_key(&self) -> Option<RequestKey> {
+        if self.has_follow_up() { None } else { self.key.clone() }
+    }
+
+    /// The next records that report work which the restore has passed over. Call this when a commit
+    /// has just been applied.
+    pub fn take_reports(&mut self, view: &ApiView<'_>) -> Vec<Record> {
+        self.unrun.take_records(view)
     }
 
     /// The jobs to delete when the others are in force, each after its child jobs.
@@ -306,7 +337,7 @@ impl Restore {
             if let Some(part) = self.ready.pop() {
                 return Ok(ReadStep::Item(Box::new(self.stage(part))));
             }
-            let (position, object) = match self.reader.next()? {
+            let (position, mut object) = match self.reader.next()? {
                 ReadStep::Item(item) => item,
                 ReadStep::NeedsMore => return Ok(ReadStep::NeedsMore),
                 ReadStep::Done if self.choose_hosts(view)? || self.refuse_waiting()? => continue,
@@ -322,6 +353,19 @@ impl Restore {
                     continue;
                 };
                 return Ok(ReadStep::Item(Box::new(part)));
+            }
+            match self.callbacks.fate(view, &object) {
+                Some(Fate::Gone) => {
+                    self.callbacks.leave_out(shown_name(name.as_deref().unwrap_or_default()));
+                    continue;
+                }
+                Some(Fate::Stored(job)) => {
+                    self.plan.depend_on(view, &job.name);
+                    if callbacks::update(&mut object, job) {
+                        self.name_decisions(&job.name, vec![callbacks::CHANGED.into()]);
+                    }
+                }
+                None => {}
             }
             match self.part(view, id, object) {
                 Ok((part, awaits_parent_hosts)) => {
@@ -345,8 +389,9 @@ impl Restore {
     ///
     /// # Errors
     /// 409 if there would be too many jobs.
-    pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
+    pub fn commit(&mut self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
         self.check_count(view)?;
+        self.unrun.commit(view.now.wall.second());
         let jobs = u32::try_from(self.jobs()).ok();
         let foreign = self.decisions.foreign.clone();
         Ok(RestoreCommit { restore: id, jobs, replace: self.replace, foreign })
@@ -367,6 +412,7 @@ impl Restore {
         restored: Vec<(Rc<str>, JobId, Restored)>,
     ) -> (Response, Box<ResponseStream>) {
         self.warnings.append(&mut self.plan.spared);
+        self.refused.extend(self.callbacks.take_reasons());
         let results = RestoreResults {
             planned: self.plan.take_rows(),
             jobs: restored.into_iter(),
@@ -412,17 +458,25 @@ impl Restore {
             self.decisions = Decisions::of(view, &header, self.plan.editor.is_admin)
                 .map_err(|error| position.locate(error))?;
             self.is_backup = true;
+            // Nobody else may restore a backup, or make the node connect to an address.
+            if self.plan.editor.is_admin {
+                self.callbacks.cluster = header.cluster_id();
+                self.unrun = Unrun::of(view, &header);
+                self.former_servers = FormerServers::of(view, &header);
+            }
             return Ok(true);
         }
         if !object.contains_key("end") {
             return Ok(false);
         }
-        let jobs = self.names.len() + self.of_files + self.refused.len() + self.refused_more;
+        let left_out = self.refused.len() + self.refused_more + self.callbacks.left_out().len();
+        let jobs = self.names.len() + self.of_files + left_out;
         if number("jobs") != Some(jobs as u64) {
             let why = format!("the last line gives another number of jobs than {jobs}");
             return Err(malformed(position, &why));
         }
         self.reader.expect_end();
+        self.leave_out_children();
         Ok(true)
     }
 
@@ -486,6 +540,9 @@ impl Restore {
         // The warnings tell the state of any job, which a caller with a scope must not learn.
         let restores_decisions = self.plan.editor.is_admin && !self.plan.is_written();
         if restores_decisions {
+            if exists && self.unrun.has_deferred() {
+                self.unrun.add_file_job(view, &name, object.clone());
+            }
             job = self.decisions.file_job(view, object, &mut warnings).unwrap_or_else(|error| {
                 warnings =
                     vec![format!("this skips its suspension and silences: {}", error.message)];
@@ -521,71 +578,6 @@ impl Restore {
             self.plan.rows_bytes += name.len() + warnings.iter().map(String::len).sum::<usize>();
             self.warnings.entry(name.to_owned()).or_default().splice(..0, warnings);
         }
-    }
-
-    /// Counts an invalid job.
-    fn refuse(&mut self, error: ApiError) -> Result<(), ApiError> {
-        if self.refused.len() < REFUSED_MAX {
-            self.refused.push(error);
-            return Ok(());
-        }
-        self.refused_more += 1;
-        // A restore that leaves out so much is a mistake.
-        if self.partial { self.check_refused() } else { Ok(()) }
-    }
-
-    /// Refuses the next job whose parent job never came. Returns false if there is none.
-    fn refuse_waiting(&mut self) -> Result<bool, ApiError> {
-        let Some(mut entry) = self.waiting.first_entry() else { return Ok(false) };
-        let parent = entry.key().clone();
-        let Some(part) = entry.get_mut().pop() else {
-            entry.remove();
-            return Ok(true);
-        };
-        let why = if self.names.contains_key(&parent) {
-            format!("\"{parent}\" can't be restored, or both would run after each other")
-        } else {
-            format!("there would be no job named \"{parent}\"")
-        };
-        self.names.remove(&part.put.name);
-        self.refuse(invalid(why).in_field("parent_job").of_job(part.put.name))?;
-        Ok(true)
-    }
-
-    /// Ends the restore if invalid jobs must not be left out, or if they are too many.
-    fn check_refused(&self) -> Result<(), ApiError> {
-        let refused = self.refused.len() + self.refused_more;
-        // `partial` leaves out invalid jobs, not those that need another role.
-        let is_forbidden = self.refused.iter().any(|error| error.code == ErrorCode::Forbidden);
-        if refused == 0 || (self.partial && self.refused_more == 0 && !is_forbidden) {
-            return Ok(());
-        }
-        let all = self.names.len() + refused;
-        let jobs = if self.partial && self.refused_more > 0 {
-            // The rest of the body may not have been read.
-            format!("more than {REFUSED_MAX} jobs")
-        } else {
-            format!("{refused} of {all} jobs")
-        };
-        let code = if is_forbidden { ErrorCode::Forbidden } else { ErrorCode::Invalid };
-        let mut error = ApiError::new(code, format!("{jobs} can't be restored, so none was"));
-        if self.refused_more == 0 && all > refused && !is_forbidden {
-            error = error.with_remedy(Remedy::Partial);
-        }
-        let mut named = Vec::new();
-        for error in &self.refused {
-            named.push(match &error.job {
-                Some(name) => error.clone().in_job(name).message,
-                None => error.message.clone(),
-            });
-        }
-        if !self.partial && self.refused_more > 0 {
-            named.push(format!("and {} more", self.refused_more));
-        }
-        error.message += &format!(": {}", named.join(" | "));
-        error.detail = format!("{jobs} can't be stored; nothing was changed");
-        error.errors = self.refused.iter().take(ERRORS_MAX).cloned().collect();
-        Err(error)
     }
 
     /// Notes that a job is there. The jobs that wait for it become ready.
@@ -633,6 +625,7 @@ impl Restore {
         id: u64,
         mut object: Map<String, Value>,
     ) -> Result<(RestorePart, bool), ApiError> {
+        let without_end = self.plan.without_timed_suspension(&object);
         let is_from_dkron = dkron::is_exported(&object);
         let translated = if is_from_dkron { dkron::keep_meaning(&mut object) } else { None };
         let kept = Kept::take(&mut object)?;
@@ -669,6 +662,11 @@ impl Restore {
         let stored = if draft.has_mask() { view.state.job_named(&name) } else { None };
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
         let mut job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        if job.spec().disabled_until.is_some_and(|until| until <= view.now.wall)
+            && let Some(object) = without_end
+        {
+            return self.part(view, id, object);
+        }
         job.run_on_origin = Some(run_on_origin);
         if self.plan.is_written() {
             job.warn_of_tags(|tags| super::jobs::definition::node_count(view, tags));
@@ -700,6 +698,10 @@ impl Restore {
         if self.plan.is_written() {
             self.hosts.insert(put.name.clone(), Hosts::of(job.spec()));
         }
+        if self.unrun.add(view, job.spec(), &kept, self.plan.is_written()) {
+            job.warnings.retain(|warning| warning != NEVER_FIRES);
+            job.warnings.push(overdue::about_report(&put.name, kept.decided_until.is_some()));
+        }
         let suspension = if stays_disabled { Terms::of_job(job.spec()) } else { None };
         let more = suspension.map(|terms| terms.warning("keeps")).into_iter().chain(repaired);
         let more = more.chain(launcher_warning(view, job.spec()));
@@ -720,7 +722,7 @@ impl Restore {
             warnings.retain(|warning| !lasting.contains(warning));
         }
         if !warnings.is_empty() && self.warnings.len() < WARNED_MAX {
-            self.warnings.insert(put.name.clone(), limited(warnings));
+            self.warnings.entry(put.name.clone()).or_default().extend(limited(warnings));
         }
     }
 }

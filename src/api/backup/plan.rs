@@ -188,6 +188,23 @@ impl RestorePlan {
         true
     }
 
+    /// What a definition from a file means once its `disabled_until` has passed; `None` if it has
+    /// none.
+    pub(super) fn without_timed_suspension(
+        &self,
+        object: &Map<String, Value>,
+    ) -> Option<Map<String, Value>> {
+        if !self.is_written() || !object.keys().any(|it| it.eq_ignore_ascii_case("disabled_until"))
+        {
+            return None;
+        }
+        let mut object = object.clone();
+        for field in ALL_FIELDS.iter().filter(|field| field.is_suspension) {
+            object.retain(|key, _| !key.eq_ignore_ascii_case(field.key));
+        }
+        Some(object)
+    }
+
     /// The deleted job of the set that has this `name`, unless its suspension would be over.
     fn pruned_job<'a>(&self, view: &ApiView<'a>, name: &str) -> Option<&'a Job> {
         let set = self.set.as_ref()?;

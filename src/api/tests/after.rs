@@ -57,3 +57,26 @@ fn a_schedule_that_may_not_do_what_is_meant_gets_a_warning() {
         assert!(warnings.contains(wanted), "{schedule}: {warnings}");
     }
 }
+
+#[test]
+fn a_posted_time_that_is_over_a_day_old_is_refused() {
+    let old = r#""schedule":"@at 2026-05-31T11:59:59Z""#;
+    let disabled = format!(r#"{old},"disabled":true"#);
+    let refused = "400 | ~ @manually";
+    for (before, keys, wanted) in [
+        (None, old, refused),
+        (None, r#""schedule":"@at 2026-05-31T12:00:00Z""#, "201 | ~ reported as missed"),
+        (None, r#""schedule":"@after 2026-05-31T10:00:00Z <PT1H""#, refused),
+        (None, r#""schedule":"@after 2026-05-31T10:00:00Z <P2D""#, "201"),
+        (None, &format!(r#"{old},"starts_at":"2026-06-01T00:00:00Z""#), refused),
+        (None, &disabled, "201"),
+        (Some(&*disabled), &format!(r#"{old},"owner":"ann""#), "201 | ! reported"),
+        (Some(r#""schedule":"@at 2026-06-02T00:00:00Z""#), old, refused),
+    ] {
+        let mut world = world();
+        if let Some(before) = before {
+            world.body(&super::why::define("a", before), 201);
+        }
+        world.talk(&[(&super::why::define("a", keys), wanted)]);
+    }
+}

@@ -495,3 +495,47 @@ fn an_export_of_dkron_keeps_its_times() {
         World::new().talk(&[(&format!("POST /v1/restore{query}\n\n[{job}]"), wanted)]);
     }
 }
+
+#[test]
+fn a_step_of_days_that_dkron_reads_differently_is_refused_unless_it_is_stored() {
+    let job = |schedule: &str, more: &str| {
+        format!(r#"{{"name":"a","command":"x","schedule":"{schedule}"{more}}}"#)
+    };
+    for (schedule, either, both) in [
+        ("0 0 3 */2 * FRI", "0 0 3 1-31/2 * FRI", "0 3 */2 * FRI"),
+        ("TZ=UTC 5 0 3 13 * */2", "TZ=UTC 5 0 3 13 * 0-6/2", "TZ=UTC 5 0 3 13 * ?/2"),
+    ] {
+        let mut world = why::world();
+        let post = |schedule: &str| format!("POST /v1/jobs\n\n{}", job(schedule, r#","note":"n""#));
+        let restore = |query, more| format!("POST /v1/restore{query}\n\n[{}]", job(schedule, more));
+        let refused = format!("400 | ~ {either} | ~ {both}");
+        world.talk(&[
+            (&restore("", r#","success_count":0,"displayname":"""#), "200"),
+            (&post(schedule), &refused),
+            (&restore("?apply", ""), &refused),
+            (&post(either), "201"),
+            (&post(both), "201"),
+        ]);
+        let times = world.body("GET /v1/jobs/a/next", 200);
+        world.talk(&[
+            (&restore("", r#","success_count":0"#), "200"),
+            (&restore("", r#","created_at":"2026-01-01T00:00:00Z""#), "200"),
+            (&post(schedule), "201"),
+            (&restore("?apply", ""), "200"),
+        ]);
+        assert_eq!(world.body("GET /v1/jobs/a/next", 200), times);
+    }
+}
+
+#[test]
+fn a_suspension_that_has_expired_in_a_file_changes_nothing() {
+    let keys = r#","disabled":true,"disabled_reason":"x","disabled_until":"2026-06-01T11:00:00Z"}"#;
+    let apply = format!("POST /v1/restore?apply\n\n[{}]", job("a").replace('}', keys));
+    why::world().talk(&[
+        (&apply, "200 | ~ created"),
+        ("GET /v1/jobs/a", r#"200 | ~ "disabled":false"#),
+        (&apply, "200 | ~ unchanged"),
+        ("POST /v1/jobs/a/disable", "200"),
+        (&apply, "200 | ~ unchanged"),
+    ]);
+}

@@ -7,10 +7,14 @@
 //! are staged. Before a restore takes effect, the node decides all due times up to the present, as
 //! before any change of a job. From then until the restore is in force, other changes wait.
 
+use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Duration;
 
-use bellwether_api::{self as api, ApiError, ErrorCode, ReadStep, Restore, Uploader};
+use bellwether_api::{
+    self as api, ApiError, ErrorCode, FormerServers, ReadStep, Restore, Uploader,
+};
 use bellwether_base::english::counted;
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
@@ -39,6 +43,8 @@ const HELD_MAX_MIB: usize = 16;
 const UPLOADS_MAX: usize = 16;
 /// Most of them with the same scope, or of the same writer.
 const UPLOADS_OF_CALLER_MAX: usize = 2;
+/// How long a restore waits for the result of its probe.
+const PROBE_WAIT: Duration = Duration::from_secs(30);
 
 /// A restore that is under way. Its number is that of the request.
 #[derive(Debug)]
@@ -50,8 +56,19 @@ pub(super) struct Restoring {
     phase: RestorePhase,
     /// The number of pieces of the body that have arrived.
     pieces: u64,
-    /// What was done so far, while jobs still have to be deleted.
+    /// What was done so far, while jobs still have to be deleted or reported.
     restored: Vec<(Rc<str>, JobId, Restored)>,
+    /// The restore is not committed while it has one.
+    probe: Option<Probe>,
+}
+
+/// The search for a server of the backup's cluster.
+#[derive(Debug)]
+struct Probe {
+    servers: FormerServers,
+    /// When the node stops waiting for the result.
+    until: Mono,
+    responding: Option<SocketAddr>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,7 +92,12 @@ impl Restoring {
 
     /// Whether the restore can't go on without the journal.
     fn needs_journal(&self) -> bool {
-        self.phase == RestorePhase::Read || self.is_large()
+        self.is_complete() || self.is_large()
+    }
+
+    /// Whether all jobs are read, and may be committed.
+    fn is_complete(&self) -> bool {
+        self.phase == RestorePhase::Read && self.probe.is_none()
     }
 
     /// Whether it is up to the client how long the restore takes.
@@ -99,6 +121,16 @@ impl Restoring {
         if cx.health.space() != DiskSpace::Enough {
             return Err(disk_full(cx.health.space()));
         }
+        if let Some(probe) = &self.probe {
+            if let Some(address) = probe.responding {
+                return Err(probe.servers.refusal(address).into());
+            }
+            if probe.until <= cx.now.mono {
+                let message = "it is unknown whether the cluster of the backup still responds, \
+                               and nothing was changed; try again";
+                return Err(api::unavailable(ErrorCode::Unreachable, message));
+            }
+        }
         if matches!(self.phase, RestorePhase::Waiting(until) if until <= cx.now.mono) {
             let message =
                 "the rest of the restore did not arrive, and nothing was changed; try again";
@@ -116,7 +148,7 @@ impl Restoring {
             staged += part.staged_bytes();
             cx.append(Record::RestorePart(part), &self.restore.actor);
         }
-        if self.held.is_empty() && self.phase == RestorePhase::Read {
+        if self.held.is_empty() && self.is_complete() {
             self.phase = RestorePhase::Settling;
         }
     }
@@ -138,16 +170,20 @@ impl Restoring {
         matches!(self.phase, RestorePhase::Committing(_))
     }
 
-    /// Deletes the jobs that the restore prunes. An empty restore ends the list, and has the
-    /// idempotency key: after a crash before it, the client's next attempt does the rest.
-    fn prune(&mut self, cx: &mut LeaderContext<'_>) {
+    /// Appends the `reports` of work that the restore has passed over, and deletes the jobs that it
+    /// prunes. An empty restore ends the list. The last one has the idempotency key: after a crash
+    /// before it, the client's next attempt prunes the rest.
+    fn follow_up(&mut self, cx: &mut LeaderContext<'_>, reports: Vec<Record>) {
         let actor = &self.restore.actor.clone();
+        for record in reports {
+            cx.append(record, actor);
+        }
         for (name, job) in self.restore.take_pruned() {
             cx.append(Record::JobDelete { job, kill: false }, actor);
             self.restored.push((name, job, Restored::Removed));
         }
         let last = RestoreCommit::new(self.request.0, Some(0));
-        let last = api::keyed(Record::RestoreCommit(last), self.restore.key.clone());
+        let last = api::keyed(Record::RestoreCommit(last), self.restore.final_key());
         self.phase = RestorePhase::Committing(cx.append(last, actor));
     }
 
@@ -218,7 +254,19 @@ impl Leader {
             phase: RestorePhase::Reading,
             pieces: 0,
             restored: Vec::new(),
+            probe: None,
         });
+    }
+
+    /// Handles the result of the [`Effect::Probe`] of a restore.
+    pub(crate) fn restore_probed(&mut self, request: RequestId, responding: Option<SocketAddr>) {
+        let mut all = self.restoring.iter_mut().chain(&mut self.uploads);
+        let Some(restoring) = all.find(|it| it.request == request) else { return };
+        if responding.is_none() {
+            restoring.probe = None;
+        } else if let Some(probe) = &mut restoring.probe {
+            probe.responding = responding;
+        }
     }
 
     /// Whether this request is a restore that is under way.
@@ -291,7 +339,7 @@ impl Leader {
         self.restoring.as_ref().is_some_and(|restoring| restoring.restore.is_settling())
     }
 
-    /// When the node first stops waiting for the next piece of a body.
+    /// When the node first stops waiting for the next piece of a body, or for a probe.
     pub(super) fn restore_timeout(&self) -> Option<Mono> {
         let deadline = |restoring: &Restoring| match restoring.phase {
             RestorePhase::Waiting(until) => Some(until),
@@ -300,7 +348,8 @@ impl Leader {
             | RestorePhase::Settling
             | RestorePhase::Committing(_) => None,
         };
-        self.all_restores().filter_map(deadline).min()
+        let probes = self.all_restores().filter_map(|it| Some(it.probe.as_ref()?.until));
+        self.all_restores().filter_map(deadline).chain(probes).min()
     }
 
     /// Continues the restores that are under way. It reads more only if `may_read` says that a turn
@@ -350,8 +399,9 @@ impl Leader {
         match change {
             StateChange::Restored(restored) => {
                 restoring.restored.extend(restored);
-                if restoring.restore.prunes() {
-                    restoring.prune(cx);
+                if restoring.restore.has_follow_up() {
+                    let reports = restoring.restore.take_reports(&self.api_view(cx));
+                    restoring.follow_up(cx, reports);
                     self.restoring = Some(restoring);
                     return;
                 }
@@ -396,7 +446,8 @@ impl Leader {
     /// Whether the restore that has the journal can go on at once.
     fn can_stage(&self, view: View<'_>) -> bool {
         let has_work = |restoring: &Restoring| {
-            matches!(restoring.phase, RestorePhase::Reading | RestorePhase::Read)
+            restoring.phase == RestorePhase::Reading
+                || restoring.is_complete()
                 || !restoring.held.is_empty()
         };
         self.restoring.as_ref().is_some_and(has_work)
@@ -484,8 +535,7 @@ impl Leader {
                     return Ok(is_settled);
                 }
                 let commit = restore.commit(&self.api_view(cx), request.0)?;
-                let key = if restore.prunes() { None } else { restore.key.clone() };
-                let record = api::keyed(Record::RestoreCommit(commit), key);
+                let record = api::keyed(Record::RestoreCommit(commit), restore.final_key());
                 *phase = RestorePhase::Committing(cx.append(record, &restore.actor));
             }
         }
@@ -517,6 +567,11 @@ impl Leader {
                     break;
                 }
             }
+        }
+        if let Some(servers) = restoring.restore.take_former_servers() {
+            cx.effects.push(Effect::Probe(restoring.request, servers.addresses.clone()));
+            restoring.probe =
+                Some(Probe { servers, until: cx.now.mono + PROBE_WAIT, responding: None });
         }
         if restoring.is_large() && restoring.restore.uploader() == Uploader::Scoped {
             let message = format!(

@@ -57,6 +57,11 @@ impl Node {
             Input::Snapshot(index, progress) => self.snapshot_progressed(index, progress),
             Input::Outputs(id, outputs) => self.outputs_read(id.into(), outputs),
             Input::Measured(id, measures) => self.responder().begin_scrape(id, &measures),
+            Input::Probed(id, responding) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.restore_probed(id, responding);
+                }
+            }
             Input::Spool(to, number, part) => self.spool_read(to, number, part),
             Input::Launcher(event) => self.launcher_event(event, now),
             Input::Tracking(method) => self.set_tracking(method),

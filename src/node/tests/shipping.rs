@@ -187,6 +187,7 @@ impl Group {
                 | Effect::ReadSpool(..)
                 | Effect::ReadBody(_)
                 | Effect::Measure(_)
+                | Effect::Probe(..)
                 | Effect::StreamReady(_)
                 | Effect::CompactRuns(_)
                 | Effect::Launcher(_)

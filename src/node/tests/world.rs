@@ -461,7 +461,9 @@ impl World {
                 Effect::ReadRecords(_) | Effect::ReadSnapshot(..) | Effect::Send(..) => {
                     panic!("there is no other node")
                 }
-                Effect::ReadSpool(..) | Effect::Measure(_) => panic!("no client asks for it"),
+                Effect::ReadSpool(..) | Effect::Measure(_) | Effect::Probe(..) => {
+                    panic!("no client asks for it")
+                }
                 Effect::ReadBody(id) => {
                     assert!(self.uploads.contains_key(&id), "nothing is left of it");
                     assert!(!self.wanted.contains(&id), "it is asked for once");
@@ -783,7 +785,7 @@ impl World {
             Effect::ReadRecords(index) | Effect::ReadSnapshot(_, index, _) => index.0,
             Effect::ReadSpool(_, question) => question.number,
             Effect::Send(to, _) => u64::from(to.get()),
-            Effect::ReadBody(id) | Effect::Measure(id) => id.0,
+            Effect::ReadBody(id) | Effect::Measure(id) | Effect::Probe(id, _) => id.0,
             Effect::StreamReady(stream) => stream.0,
             Effect::Halt(why) => stable_hash(why.as_bytes()),
             Effect::CompactRuns(live) => live.len() as u64,

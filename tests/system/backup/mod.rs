@@ -6,6 +6,7 @@
 
 mod files;
 mod lost;
+mod one_offs;
 mod streamed;
 
 use crate::common::{Agent, Client, DEADLINE, Seed, pass, wait_until};

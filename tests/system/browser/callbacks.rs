@@ -51,13 +51,13 @@ fn a_delivered_callback_says_so_for_as_long_as_the_audit_log_lasts() {
 fn a_callback_that_was_not_sent_is_not_fine() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
-    let old = Timestamp::now() - SignedDuration::from_hours(48);
+    let old = Timestamp::now() - SignedDuration::from_hours(2);
     agent.post("/v1/jobs", callback(&Receiver::always(OK).url(), old)).expect(201);
     let tab = open(&browser, &agent, "#/jobs");
     tab.sees("its time had passed when it was stored");
     let row = tab.texts("main tbody tr").concat().to_lowercase();
     assert!(row.contains("missed") && !row.contains("fine"), "{row}");
-    tab.go("#/jobs/a", "bellwether rerun a --all --at");
+    tab.go("#/jobs/a", "Rerun 1 due time");
     inspect(&tab, "stored-late");
     tab.shoot("stored-late-light-1280");
     assert_eq!(tab.complaints(), Vec::<Value>::new());

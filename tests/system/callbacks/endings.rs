@@ -49,7 +49,7 @@ fn check_says(agent: &Agent, words: &str, parts: &[&str]) {
 }
 
 #[test]
-fn ten_thousand_week_old_jobs_neither_run_nor_alert() {
+fn ten_thousand_week_old_jobs_never_run_and_alert_only_if_they_were_owed() {
     let receiver = Receiver::always(OK);
     let hook = Receiver::always(OK);
     let old = Timestamp::now() - SignedDuration::from_hours(7 * 24);
@@ -73,16 +73,14 @@ fn ten_thousand_week_old_jobs_neither_run_nor_alert() {
     let agent = Agent::builder().flag("--jobs-dir", &dir.path().display().to_string());
     let mut agent = agent.flag("--notify-webhook", &hook.url()).start();
 
-    post_all(&agent, &jobs("post"));
-    let applied = write("applied", sections("apply", 3_000));
-    let (code, said) = command(&agent, &format!("job apply -f {applied}"));
-    assert_eq!(code, Some(0), "{said}");
+    agent.post("/v1/jobs", &jobs("post")[0]).expect(400);
+    agent.post("/v1/restore", json!(jobs("export"))).expect(200);
     let mut restored = jobs("restore");
     for job in &mut restored {
-        job["decided_until"] = format!("{:.0}", old - SignedDuration::from_hours(1)).into();
+        job["decided_until"] = format!("{:.0}", old + SignedDuration::from_hours(1)).into();
     }
     agent.post("/v1/restore", json!(restored)).expect(200);
-    wait_for_count(&agent, 10_000);
+    wait_for_count(&agent, 7_000);
     agent.restart();
 
     // Any other alert would come before the one for this job.
@@ -90,9 +88,17 @@ fn ten_thousand_week_old_jobs_neither_run_nor_alert() {
     agent.post("/v1/jobs", named("late", &receiver, late)).expect(201);
     let alert = hook.wait_for("missed");
     assert!(alert.contains(r#""job_name":"late""#) && hook.take().len() == 1, "{alert}");
+    assert_eq!(agent.get("/v1/incidents").json().as_array().map(Vec::len), Some(1));
+
+    let applied = write("applied", sections("apply", 3_000));
+    for _ in 0..2 {
+        let (code, said) = command(&agent, &format!("job apply -f {applied}"));
+        assert_eq!(code, Some(0), "{said}");
+    }
+    let missed = agent.get("/v1/jobs?fields=missed_count").text();
+    assert_eq!(missed.matches(r#""missed_count":1}"#).count(), 3_001);
     assert_eq!(receiver.take().len(), 0);
     assert_eq!(agent.get("/v1/executions").json(), json!([]));
-    assert_eq!(agent.get("/v1/incidents").json().as_array().map(Vec::len), Some(1));
     let stages = agent.get("/v1/jobs?fields=stage").json();
     assert_eq!(stages, json!(vec![json!({"stage": "missed"}); 10_001]));
     assert_eq!(command(&agent, "jobs --state fine -o name").1, "");
@@ -176,7 +182,7 @@ fn no_command_calls_a_job_fine_whose_call_was_not_sent() {
     let mut disabled = named("disabled", &receiver, soon);
     disabled["disabled"] = true.into();
     agent.post("/v1/jobs", disabled).expect(201);
-    for (name, hours) in [("old", -48), ("coming", 48), ("early", 48)] {
+    for (name, hours) in [("old", -2), ("coming", 48), ("early", 48)] {
         let at = now + SignedDuration::from_hours(hours);
         agent.post("/v1/jobs", named(name, &receiver, at)).expect(201);
     }

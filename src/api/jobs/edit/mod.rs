@@ -7,7 +7,7 @@
 
 pub(crate) mod locks;
 pub(crate) mod node_files;
-mod overdue;
+pub(crate) mod overdue;
 pub(crate) mod round_trip;
 mod takeover;
 pub(crate) mod versions;
@@ -175,6 +175,9 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
         .and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)))
         .and_then(|()| job.choose_hosts(&|name| definition::stored_hosts(view, name)));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
+    if !call.has(&RUN_ON_CREATE) {
+        overdue::check_age(view, stored, job.spec()).map_err(|error| error.of_job(&name))?;
+    }
     if !names_deadline {
         overdue::extend_deadline(view, stored, &mut job);
     }
@@ -241,11 +244,8 @@ fn store_with_time(
         Some(_) if then.run_once == RunOnce::Wanted => {}
         Some(Overdue::Repeated(_)) if is_correction => {}
         Some(Overdue::Repeated(warning)) => job.warnings.push(warning.into()),
-        Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
         Some(Overdue::Missed(why)) => {
-            let name = &job.spec().name;
-            let remedy =
-                format!("it is reported as missed; to run it now: bellwether rerun {name}");
+            let remedy = overdue::remedy(&job.spec().name);
             job.warnings.retain(|warning| warning != NEVER_FIRES);
             job.warnings.extend([why.into(), remedy]);
             kind = PutKind::Late { withdraws: kind.withdraws() };

@@ -10,18 +10,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
+use bellwether_base::time::Second;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::format::canonical;
 use bellwether_job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
 };
+use bellwether_job::traps::is_recent_one_off;
 use bellwether_job::{Context, DefinitionError, Draft, Spec, ValidJob};
 use bellwether_scheduler::audit::Actor;
 use bellwether_scheduler::schedule::fits;
-use bellwether_scheduler::store::{JOBS_MAX, Job, Record};
+use bellwether_scheduler::store::{AuditAction, JOBS_MAX, Job, LatePut, Record};
 
-use super::times;
+use super::{overdue, times};
 use crate::ApiView;
 use crate::change::{Times, put_of};
 use crate::jobs::definition::context;
@@ -338,6 +340,8 @@ fn definitions(
     // A suspension passes only to the most similar of several new lines.
     let mut continued = BTreeSet::new();
     let mut changes = Vec::new();
+    let now = view.now.wall.second();
+    let joined = LazyCell::new(|| joined_by(view, node));
     for (wanted_job, former) in ordered {
         let old = stored.get(&*wanted_job.spec().name);
         let old_spec = old.and_then(|old| old.spec.as_ref());
@@ -347,25 +351,40 @@ fn definitions(
             job = job.keeping_suspension(old_spec);
         } else if let Some(former) = former
             && continued.insert(former.id)
-            && former.disabled_until().is_none_or(|until| until > view.now.wall.second())
+            && former.disabled_until().is_none_or(|until| until > now)
             && let Ok(former_spec) = Spec::from_bytes(&former.spec)
         {
             job = job.keeping_suspension(&former_spec);
         }
-        let put = put_of(view, &job, times(old_spec, job.spec(), view.now.wall.second()));
+        let put = put_of(view, &job, times(old_spec, job.spec(), now));
         if old.is_none_or(|old| !put.leaves_unchanged(old.job)) {
+            // A new host may get a file with work that other hosts have done long ago.
+            let is_owed = |at| old.is_some() || is_recent_one_off(at, now) || at > *joined;
+            let is_late = overdue::has_passed(job.spec(), now)
+                && former.is_none_or(|former| former.timing.schedule != put.timing.schedule)
+                && overdue::new_time(view, job.spec()).is_some_and(is_owed);
             changes.push(FileChange {
                 name: put.name.clone(),
                 stored: old.map(|old| old.job.id),
                 author: Actor::job_file(node, &job.spec().source_file).to_string(),
                 record: match former {
-                    Some(former) => view.past().continuation(former, put, view.now.wall.second()),
+                    _ if is_late => Record::LatePut(Box::new(LatePut::new(put, false))),
+                    Some(former) => view.past().continuation(former, put, now),
                     None => Record::JobPut(put),
                 },
             });
         }
     }
     changes
+}
+
+/// A time by which `node` had joined the cluster.
+fn joined_by(view: &ApiView<'_>, node: &str) -> Second {
+    let joins = view.state.audit().filter(|it| it.action == AuditAction::Join);
+    // If the audit trail has forgotten that, it was before the oldest change there.
+    let join = joins.filter(|it| it.subject == node).last();
+    let entry = join.or_else(|| view.state.audit().find(|it| it.action == AuditAction::Create));
+    entry.map_or(view.now.wall, |entry| entry.wall).second()
 }
 
 /// How many of the `wanted` jobs are above `job` in its chain of parents.

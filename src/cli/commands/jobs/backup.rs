@@ -2,20 +2,17 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind::{NotFound, PermissionDenied};
-use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
-use std::net::TcpStream;
+use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use tempfile::NamedTempFile;
 
 use bellwether_api::ApiError;
-use bellwether_api_types::types::{BackupHeader, Member, MemberStatus};
+use bellwether_api_types::types::BackupHeader;
 use bellwether_base::english::counted;
 use bellwether_base::ident::ClusterId;
 use bellwether_base::text::{quoted, without_bom};
-use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_scheduler::store::BackupName;
 
 use crate::client::ApiRequest;
@@ -32,8 +29,6 @@ const STANDARD: &str = "-";
 const KEPT: usize = 7;
 /// Longest first line of a backup, in bytes. The note of a pause may be escaped.
 const HEADER_MAX_BYTES: usize = 32 * 1024;
-/// How long a restore waits for a server of the cluster of its backup.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a backup goes.
 enum Target {
@@ -219,9 +214,6 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
     let located = |failure: Failure| failure.located(cx.line, &|error| location(path, error));
     let mut body = RequestBody::open(path).map_err(unreadable)?;
-    if let Some(header) = peek_header(&mut body).map_err(unreadable)? {
-        check_former_cluster(cx, &header)?;
-    }
     if cx.line.has("replace") && cx.must_confirm() {
         // What is restored must be what was confirmed, and a pipe can be read only once.
         let copy = temporary_copy(body).map_err(unreadable)?;
@@ -234,45 +226,6 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     each(response, &mut |job| report.add(&job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// The first line of `body`, if that is a backup. The line stays in the body.
-fn peek_header(body: &mut RequestBody) -> io::Result<Option<BackupHeader>> {
-    let (RequestBody::Sized(reader, _) | RequestBody::Stream(reader)) = body else {
-        return Ok(None);
-    };
-    let mut rest = BufReader::new(std::mem::replace(reader, Box::new(io::empty())));
-    let line = first_line(&mut rest)?;
-    let header = header_of(&line);
-    *reader = Box::new(Cursor::new(line).chain(rest));
-    Ok(header)
-}
-
-/// Refuses the backup of a cluster that a node of this one has belonged to, while that cluster
-/// still has a server. Both would run each job.
-fn check_former_cluster(cx: &CliContext<'_>, header: &BackupHeader) -> Result<(), Failure> {
-    if header.voters.is_empty() {
-        return Ok(());
-    }
-    let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
-    members.retain(|member| !member.status.is(MemberStatus::Left));
-    let (here, absent): (Vec<_>, Vec<_>) =
-        header.voters.iter().partition(|(name, _)| members.iter().any(|it| it.name == **name));
-    let Some((name, _)) = here.first() else { return Ok(()) };
-    let addresses = absent.iter().filter_map(|(_, address)| address.raw().parse().ok());
-    let responds = |address: &_| TcpStream::connect_timeout(address, PROBE_TIMEOUT).is_ok();
-    let Some(address) = addresses.take(VOTERS_MAX).find(responds) else { return Ok(()) };
-    let own = cluster_of(cx.client.open("/v1/backup")?.body);
-    let own = own.map_err(|error| Failure::refused(error.to_string()))?;
-    if own.map(ClusterId::family) == header.cluster_id().map(ClusterId::family) {
-        return Ok(());
-    }
-    Err(Failure::refused(format!(
-        "{name} was in the cluster of this backup, whose server at {address} still responds, so \
-         each job may run twice; nothing was changed\nif that server has lost its data too, let \
-         it join this cluster first\notherwise stop it, or run on {name}: sudo bellwether cluster \
-         join {address} --reset"
-    )))
 }
 
 fn restore_request(cx: &CliContext<'_>, body: RequestBody) -> ApiRequest {

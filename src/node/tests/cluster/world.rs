@@ -682,7 +682,7 @@ impl World {
                 let now = machine.clock.read(self.t);
                 return machine.launcher.kill_all(&mut machine.rng, now);
             }
-            Effect::ReadSpool(..) => panic!("no client asks for it"),
+            Effect::ReadSpool(..) | Effect::Probe(..) => panic!("no client asks for it"),
             Effect::Measure(id) => return self.input(at, Input::Measured(id, Box::default())),
             Effect::Watch(run, process) => return self.machines[at].launcher.watch(run, process),
             Effect::Halt(why) => panic!("n{} halts: {why}", at + 1),

@@ -100,6 +100,7 @@ fn job(words: &str) -> Value {
             "down" => query = "ms=10&until=100&status=503",
             "refused" => query = "ms=10&until=100&status=410",
             "delivered" => job["success_count"] = 1.into(),
+            "expired" => job["schedule"] = format!("@after {at} <PT1M").into(),
             "anchored" => job["anchor"] = time("10").into(),
             backup => job["decided_until"] = time(backup.strip_prefix("backup=").unwrap()).into(),
         }
@@ -160,7 +161,7 @@ fn each_stage_follows_from_what_has_happened() {
 }
 
 #[test]
-fn a_late_post_alerts_only_if_it_is_probably_real_work() {
+fn a_new_time_that_has_passed_is_reported_unless_the_job_is_disabled_or_has_run() {
     check(&[
         ("post -10", DELIVERED, 1, ""),
         ("post -660; time 200", STORED_LATE, 0, "missed"),
@@ -170,13 +171,22 @@ fn a_late_post_alerts_only_if_it_is_probably_real_work() {
         ("post -660; advice", DELIVERED, 1, "missed"),
         ("post 300; post -660", STORED_LATE, 0, "missed"),
         ("post 20 down; time 30; withdraw -660; time 200", STORED_LATE, 0, "failure missed"),
-        ("post -86500; time 200", STORED_LATE, 0, ""),
-        ("post -86500; advice", DELIVERED, 1, ""),
+        ("post -660 expired; time 200", STORED_LATE, 0, "missed"),
+        ("post -660 expired; rerun", DELIVERED, 1, "missed"),
         ("post -660 kept; time 200", STORED_LATE, 0, "missed"),
         ("post -660 disabled", STORED_LATE, 0, ""),
         ("post -660 disabled; advice", DELIVERED, 1, ""),
         ("runoncreate -660", DELIVERED, 1, ""),
-        ("apply -660; time 200", STORED_LATE, 0, ""),
+        ("apply -660; time 200", STORED_LATE, 0, "missed"),
+        ("apply 5; apply 5; time 200", STORED_LATE, 0, "missed"),
+        ("apply 300; apply -660 kept", STORED_LATE, 0, "missed"),
+        ("apply -660; rerun", DELIVERED, 1, "missed"),
+        ("apply -86500 kept", STORED_LATE, 0, "missed"),
+        ("apply -660 expired", STORED_LATE, 0, "missed"),
+        ("apply -660 after", DELIVERED, 1, ""),
+        ("apply -660 disabled; apply -660", STORED_LATE, 0, ""),
+        ("apply 20; time 25; apply 20", "succeeded", 1, ""),
+        ("apply 20 kept; time 25; apply 20 kept", "succeeded", 1, ""),
     ]);
 }
 
@@ -191,10 +201,15 @@ fn a_restore_reports_only_what_was_in_flight() {
         ("restore -660 backup=-900; rerun", DELIVERED, 1, "missed"),
         ("restore 60 backup=-900; time 65", DELIVERED, 1, ""),
         ("restore -660 backup=-600", "missed", 0, ""),
-        ("restore -86500 backup=-90000", "missed", 0, ""),
-        ("restore -660 backup=-900 kept", "missed", 0, ""),
+        ("restore -86500 backup=-90000", lost, 0, "missed"),
+        ("restore -660 backup=-900 kept; time 200", lost, 0, "missed"),
+        ("restore -660 backup=-660 kept", lost, 0, "missed"),
+        ("restore -660 backup=-660 kept delivered", "missed", 0, ""),
+        ("pause; time 30; restore 20 backup=5 kept; unpause", STORED_LATE, 0, "missed"),
         ("restore -660 backup=-900 disabled", "missed", 0, ""),
-        ("restore -660", STORED_LATE, 0, ""),
+        ("restore -660", STORED_LATE, 0, "missed"),
+        ("restore -660 kept delivered", STORED_LATE, 0, ""),
+        ("restore -86500", STORED_LATE, 0, ""),
         ("post 20; time 60; restore 20 backup=15", "succeeded", 1, ""),
         ("post 20; time 60; restore 20 backup=15 anchored", "succeeded", 1, ""),
     ]);
