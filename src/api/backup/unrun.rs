@@ -222,7 +222,7 @@ fn skipping(view: &ApiView<'_>, job: &Job, range: DueRange, reason: SkipReason) 
     [
         Record::JobPut(JobPut { timing, mark: Some(after), ..same_put(job) }),
         Record::Skip(skip),
-        Record::JobPut(same_put(job)),
+        Record::JobPut(JobPut { mark: Some(job.decided_until), ..same_put(job) }),
     ]
 }
 
@@ -233,7 +233,7 @@ fn same_put(job: &Job) -> JobPut {
         spec: job.spec.to_vec(),
         timing: (*job.timing).clone(),
         facts: job.facts,
-        mark: Some(job.decided_until),
+        mark: None,
         anchor: None,
     }
 }
