@@ -82,7 +82,7 @@ fn check_restored_job(agent: &Agent) {
     check("restored");
     agent.post("/v1/jobs", &job).expect(201);
     check("posted");
-    agent.delete("/v1/jobs/old").expect(200);
+    agent.delete("/v1/jobs/old", "").expect(200);
     agent.post("/v1/jobs", &job).expect(201);
     check("deleted and posted");
 }

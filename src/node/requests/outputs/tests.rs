@@ -82,10 +82,8 @@ fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
 }
 
 fn append_end(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
-    let ending = Ending {
-        output_bytes: total as u64,
-        ..Ending::decided(end, Reason::Killed, Wall(0))
-    };
+    let ending =
+        Ending { output_bytes: total as u64, ..Ending::decided(end, Reason::Killed, Wall(0)) };
     let finished = Finished { run: run_on(of), ending, tail: Vec::new() };
     node.append(Record::Finished(finished), "test");
     let now = node.now;
