@@ -81,6 +81,10 @@ impl Drop for Keeper {
             }
         }
         let _ = self.child.wait();
+        // A killed program leaves these files of libfaketime, which fail the next one with its PID.
+        for name in ["faketime_shm", "sem.faketime_sem"] {
+            let _ = std::fs::remove_file(format!("/dev/shm/{name}_{}", self.program));
+        }
     }
 }
 
