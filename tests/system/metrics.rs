@@ -2,7 +2,8 @@
 //! board that go with them.
 
 use crate::callbacks::callback;
-use crate::common::{Agent, Client, DEADLINE, free_address, isolated, wait_until};
+use crate::callbacks::receiver::{OK, Receiver};
+use crate::common::{Agent, Client, DEADLINE, isolated, wait_until};
 use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -121,7 +122,8 @@ fn a_broken_receiver_is_one_alert_and_hides_no_other_job() {
         return;
     }
     let agent = Agent::builder().flag("--metrics-jobs", "5").start();
-    let receiver = format!("http://{}", free_address());
+    let broken = Receiver::always(&OK.replace("200", "500"));
+    let receiver = format!("http://{}", broken.address);
     for number in 0..8 {
         let mut call = callback(&format!("{receiver}/{number}"), Timestamp::now());
         call["name"] = format!("call-{number}").into();

@@ -80,7 +80,6 @@ fn a_time_that_has_passed_runs_or_is_reported() {
         ("later", 3_500, None, "called"),
         ("strict", 90, Some("1m"), "missed"),
         ("old", 7_200, None, "missed"),
-        ("never", 90_000, None, "stored"),
     ] {
         let receiver = Receiver::always(OK);
         let at = Timestamp::now() - SignedDuration::from_secs(seconds_ago);
@@ -98,6 +97,8 @@ fn a_time_that_has_passed_runs_or_is_reported() {
         assert_eq!(receiver.take().len(), usize::from(wanted == "called"), "{name}");
     }
     hook.wait_for("strict missed 1 run");
+    let never = callback(&hook.url(), Timestamp::now() - SignedDuration::from_hours(25));
+    assert!(agent.post("/v1/jobs", never).expect(400).text().contains("@manually"));
     let mut expired = callback(&hook.url(), Timestamp::now() + SignedDuration::from_hours(2));
     expired["expires_at"] = (Timestamp::now() + SignedDuration::from_hours(1)).to_string().into();
     agent.post("/v1/jobs", expired).expect(400);
