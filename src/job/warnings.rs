@@ -195,7 +195,7 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
             spec.queue_max > 1 && spec.concurrency != Concurrency::Queue,
             "\"concurrency\": \"queue\"",
         ),
-        ("retry_backoff", has_backoff && spec.retries == 0 && !spec.is_callback(), "retries"),
+        ("retry_backoff", has_backoff && spec.retries == 0, "retries"),
     ] {
         if is_unused {
             warnings.push(format!("{key}: has no effect without {needed}"));

@@ -39,7 +39,8 @@ pub(super) fn wait(spec: &Spec, run: RunId, retry_after: Option<Duration>) -> Du
 /// How long the next try waits after `run`, which has sent nothing: as long as the `tries` have
 /// taken, so that the wait doubles.
 pub(super) fn wait_for_connection(spec: &Spec, run: RunId, tries: Tries, now: Wall) -> Duration {
-    let wait = time_until(now, tries.first).max(spec.retry_backoff).min(RETRY_WAIT_MAX);
+    let shortest = if spec.retries > 0 { spec.retry_backoff } else { Duration::from_secs(1) };
+    let wait = time_until(now, tries.first).max(shortest).min(RETRY_WAIT_MAX);
     with_jitter(wait, run).min(time_until(tries.last, now))
 }
 
