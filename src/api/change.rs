@@ -403,16 +403,13 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
     }
 }
 
-/// Whether `job` is to start in an empty directory if its user has no home. A job that is stored,
-/// returns or is restored may have relative paths that lead from `/`.
+/// Whether `job` is to start in an empty directory if its user has no home. An older job that is
+/// stored, returns or is restored may have relative paths that lead from `/`.
 fn has_empty_directory(view: &ApiView<'_>, job: &ValidJob, stored: Option<&Job>) -> bool {
     let state = view.state;
     match stored.or_else(|| state.deleted_namesake(&job.spec().name, view.now.wall)) {
         Some(known) => known.facts.ends.has_empty_directory(),
-        None => {
-            let is_restored = job.run_on_origin == Some(RunOnOrigin::Unknown);
-            !is_restored && Feature::EmptyDirectory.is_in(state.schema())
-        }
+        None => !job.starts_in_root && Feature::EmptyDirectory.is_in(state.schema()),
     }
 }
 

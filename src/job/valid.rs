@@ -23,6 +23,8 @@ pub struct ValidJob {
     pub awaits_parent_hosts: bool,
     /// Whether a default has just decided on how many of the nodes with its tags it runs.
     pub(super) has_default_for_tags: bool,
+    /// Whether it comes from a backup or an export that has not given it an empty directory.
+    pub starts_in_root: bool,
     /// Whether a file of `job apply` disables the job.
     pub is_disabled_by_file: bool,
     /// Why the definition must be refused, unless it is from a backup: see [`traps`](crate::traps).
@@ -106,6 +108,7 @@ impl ValidJob {
             run_on_origin: None,
             awaits_parent_hosts: false,
             has_default_for_tags: false,
+            starts_in_root: false,
             is_disabled_by_file: false,
             traps: Vec::new(),
             command_trap: None,

@@ -668,6 +668,7 @@ impl Restore {
             return self.part(view, id, object);
         }
         job.run_on_origin = Some(run_on_origin);
+        job.starts_in_root = !self.plan.is_written() && !kept.empty_directory;
         if self.plan.is_written() {
             job.warn_of_tags(|tags| super::jobs::definition::node_count(view, tags));
         }

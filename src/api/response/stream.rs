@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bellwether_base::ident::{ClusterId, Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_cron::one_off_time;
 use bellwether_job::warnings::TagLookup;
 use bellwether_job::{Counts, Kept, render, render_kept};
 use bellwether_json::object::ToJson;
@@ -408,12 +409,13 @@ impl BackupLines {
         let step = backup.step(state, &mut |job| {
             let status = job.status();
             let kept = Kept {
+                empty_directory: job.facts.ends.has_empty_directory(),
                 acknowledged: status.is_failure() && job.incidents().open().is_empty(),
                 counts: Counts { status, ..job.counts() },
                 created_at: Some(job.created),
                 updated_at: Some(job.updated),
                 anchor: Some(job.anchor),
-                decided_until: Some(job.decided_until),
+                decided_until: Some(open_one_off(job).unwrap_or(job.decided_until)),
                 silences: job.silences().unended(view.now.wall).map(render::silence).collect(),
             };
             render_kept(&job.spec, &kept, out);
@@ -431,4 +433,11 @@ impl BackupLines {
             }
         }
     }
+}
+
+/// The one-off time of `job` while its run is open. An edit moves `decided_until` past that time,
+/// and a restore would then take the work for done.
+fn open_one_off(job: &Job) -> Option<Second> {
+    let due = job.open_fires().find_map(|fire| fire.due)?;
+    if one_off_time(&job.timing.schedule) == Some(due) { Some(due) } else { None }
 }

@@ -39,6 +39,9 @@ json_struct! {
         /// Whether the job has failed, and no incident is open, as after an acknowledgement.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         pub acknowledged: bool,
+        /// Whether the job starts in an empty directory, and not in `/`, if its user has no home.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub empty_directory: bool,
         /// The silences that have not ended.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub silences: Vec<JobSilence>,
@@ -87,6 +90,7 @@ impl Kept {
             status: take(object, "status", &())?,
         };
         let acknowledged = take(object, "acknowledged", &())?;
+        let empty_directory = take(object, "empty_directory", &())?;
         let silences = object.remove("silences").unwrap_or_default();
         let silences = Option::<Vec<JobSilence>>::deserialize(silences).map_err(|error| {
             DefinitionError::new("silences", escape_control(&error.to_string()))
@@ -99,6 +103,7 @@ impl Kept {
             anchor: time("anchor")?.map(Wall::second),
             decided_until: time("decided_until")?.map(Wall::second),
             acknowledged,
+            empty_directory,
             silences: silences.unwrap_or_default(),
         })
     }
@@ -140,6 +145,7 @@ mod tests {
                 anchor: rng.chance(1, 2).then(|| at(rng)),
                 decided_until: rng.chance(1, 2).then(|| at(rng)),
                 acknowledged: rng.chance(1, 2),
+                empty_directory: rng.chance(1, 2),
                 silences: totals.planned_silences,
             };
             let mut line = Vec::new();

@@ -160,3 +160,23 @@ fn a_passed_time_in_a_job_file_is_reported_once_unless_it_is_older_than_the_host
     succeed(&agent, "reload --data-dir DIR");
     assert_eq!(reported(&agent), [""; 0]);
 }
+
+#[test]
+fn a_call_that_was_being_retried_in_the_backup_is_reported_even_after_an_edit() {
+    let receiver = Receiver::always(&OK.replace("200", "503"));
+    let old = Agent::start();
+    let due = in_seconds(0);
+    for name in ["edited", "plain"] {
+        let mut job = call(name, &receiver, due);
+        job["retries"] = 5.into();
+        job["retry_backoff"] = "5m".into();
+        old.post("/v1/jobs", job).expect(201);
+        wait_for_text(&old, &format!("why {name}"), "retrying");
+    }
+    wait_until(DEADLINE, "the time has passed", || (in_seconds(-3) > due).then_some(()));
+    succeed(&old, "job disable edited");
+    succeed(&old, "job enable edited");
+    let new = Agent::start();
+    new.post("/v1/restore", old.get("/v1/backup").expect(200).text()).expect(200);
+    assert_eq!(reported(&new), ["edited", "plain"]);
+}

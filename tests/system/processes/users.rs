@@ -99,7 +99,7 @@ fn each_job_has_exactly_the_rights_and_environment_of_its_user() {
     let all = all.lines().find_map(|line| line.strip_prefix("CapEff:\t")).expect("root has some");
     let none = "0000000000000000";
     for (user, name, uid, groups, home, at, rights) in [
-        ("", "cronjob", 6001, "6001", "/nonexistent", "/", none),
+        ("", "cronjob", 6001, "6001", "/nonexistent", "/run/bellwether-empty", none),
         ("alice", "alice", 6002, "6002 6100 6101", "/var", "/var", none),
         ("root", "root", 0, "0", "/root", "/root", all),
     ] {
