@@ -211,3 +211,17 @@ fn a_request_to_another_host_is_sent_once_and_the_response_counts_the_nodes() {
         }
     }
 }
+
+#[test]
+fn the_default_of_a_request_follows_its_url_between_loopback_and_another_host() {
+    for route in ["POST /v1/jobs", "PATCH /v1/jobs/a", APPLY] {
+        let mut world = world();
+        for (host, wanted) in [("localhost", "all"), ("a", "any"), ("b", "any"), ("[::1]", "all")] {
+            let body = json!({
+                "name": "a", "schedule": "@daily", "tags": {"role": "app"}, "executor": "http",
+                "executor_config": {"url": format!("http://{host}/")},
+            });
+            assert_eq!(result(&mut world, route, &body, "a"), wanted, "{route} {host}");
+        }
+    }
+}

@@ -14,6 +14,7 @@ use crate::dkron::spelling::Mode;
 use crate::fields::config::URL;
 use crate::fields::limits::TOTAL_MEMORY;
 use crate::fields::policy::RunOn;
+use crate::fields::url::Url;
 use crate::format::canonical;
 use crate::spec::{ALL_FIELDS, Spec, split_tag};
 
@@ -120,13 +121,20 @@ impl Draft {
     }
 
     /// Whether the `run_on` that a default has given to the `stored` job would be wrong for the
-    /// parent job, the tags or the `rolling` in the body.
+    /// parent job, the tags, the `rolling` or the URL in the body.
     pub fn outdates_run_on(&self, stored: &Spec, mode: Mode) -> bool {
         let is_kept = |key| mode == Mode::Merge && !self.has(key);
         let parent = self.object.get("parent_job").and_then(Value::as_str).unwrap_or_default();
         let is_moved = !is_kept("parent_job") && parent != stored.parent_job;
         let is_retagged = !is_kept("tags") && !self.has_tags_of(stored);
         let rolls = unless_empty(self.object.get("rolling")).is_some_and(|count| *count != 0);
+        let url = self.object.get(CONFIG).and_then(|config| config.get(URL)?.as_str());
+        if let Some(url) = url.and_then(|text| Url::parse(text).ok())
+            && stored.leaves_count_to_default()
+            && url.is_loopback() == stored.calls_other_host()
+        {
+            return true;
+        }
         match stored.run_on {
             RunOn::Parent => is_moved || is_retagged || rolls,
             RunOn::Any => rolls || (is_moved && !parent.is_empty() && stored.tags.is_empty()),
