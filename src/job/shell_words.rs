@@ -456,7 +456,7 @@ fn discarded_by(words: &[CommandWord]) -> Discarded {
 }
 
 /// Whether a shell would set a variable, as in `LANG=C sort`.
-fn is_assignment(word: &str) -> bool {
+pub(crate) fn is_assignment(word: &str) -> bool {
     let is_name = |name: &str| {
         name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')

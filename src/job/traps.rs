@@ -18,7 +18,7 @@ use super::fields::part_names::shown_part;
 use super::fields::process::{Executor, Shell};
 use super::fields::recipient::CRONTAB_KEY;
 use super::mask::command::masked;
-use super::script::cut_word;
+use super::script::{bash_for, cut_pipe, cut_word};
 use super::shell_words::{ShellSyntax, SyntaxKind, command_words, file_name, split};
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, Spec};
@@ -72,6 +72,11 @@ pub fn of_command(spec: &Spec) -> Option<DefinitionError> {
         return None;
     }
     let shell = spec.shell.path()?;
+    if spec.shell == Shell::Bash
+        && let Some(trap) = cut_pipe(&spec.command)
+    {
+        return Some(trap);
+    }
     // Cron has run it in the same way, and the reader of crontabs has its own warnings.
     let is_in_cron_dir = !spec.source_file.is_empty() && !spec.source_file.ends_with(".conf");
     if is_in_cron_dir || spec.metadata.contains_key(CRONTAB_KEY) {
@@ -132,7 +137,11 @@ pub fn may_have_lasting(stored: &[u8]) -> bool {
     // In JSON, the end of a line begins with a backslash.
     let command = spec.command().json();
     let shell = spec.shell();
-    let signs: &[u8] = if shell.is_default() { b"<>&|;\\" } else { b"\\" };
+    let signs: &[u8] = match shell.json() {
+        _ if shell.is_default() => b"<>&|;\\",
+        b"\"bash\"" => b"|\\",
+        _ => b"\\",
+    };
     if str::from_utf8(shell.json()).is_ok_and(|path| !takes_script(path.trim_matches('"'))) {
         return true;
     }
@@ -153,11 +162,14 @@ pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
     }
     // Notifications have this text, so it quotes no word: that may be the end of a password.
     let words = command_words(&spec.command).ok()?;
+    let bash = bash_for(&spec.command);
     let why = if words.redirected_file().is_some() {
-        "no shell reads it, so the redirection to a file has no effect; add shell = bash"
+        format!("no shell reads it, so the redirection to a file has no effect; add shell = {bash}")
     } else if words.has_further_commands() {
-        "no shell reads it, so only its first program runs, with the other commands as arguments; \
-         add shell = bash, or write them in quotes on one line if that is meant"
+        format!(
+            "no shell reads it, so only its first program runs, with the other commands as \
+             arguments; add shell = {bash}, or write them in quotes on one line if that is meant"
+        )
     } else {
         return None;
     };
@@ -192,9 +204,10 @@ pub(super) fn unread_syntax(
     } else {
         quoted(word)
     };
+    let bash = bash_for(&spec.command);
     let remedy = if comment.is_some() { "remove the comment, or add" } else { "add" };
     let why = format!(
-        "no shell reads it, so the program gets {word} as it stands; {remedy} shell = bash, or \
+        "no shell reads it, so the program gets {word} as it stands; {remedy} shell = {bash}, or \
          shell = false if that is meant"
     );
     Some(DefinitionError::new("command", why))
@@ -537,8 +550,10 @@ mod tests {
             (call("project"), ""),
             (json!({"command": "curl a?b&c", "shell": true}), "command: the shell cuts a word"),
             (json!({"command": "print(a&1)", "shell": "/bin/python3"}), ""),
-            (json!({"command": "a | head"}), "add shell = bash"),
-            (json!({"command": "a | head; b | c", "shell": "bash"}), ""),
+            (json!({"command": "a | head"}), "add shell = /bin/bash"),
+            (json!({"command": "a | head", "shell": "bash"}), "shell: with pipefail"),
+            (json!({"command": "a | head; b | c", "shell": "bash"}), "command: with pipefail"),
+            (json!({"command": "a | head; b | c", "shell": "/bin/bash"}), ""),
             (json!({"command": "a\r\nb", "shell": true}), "carriage returns"),
             (json!({"command": "printf 'a\r\nb'", "shell": true}), ""),
             (json!({"command": "#!/bin/bash -eu\na", "shell": true}), "write set -e"),

@@ -28,6 +28,7 @@ const NEW_JOB = { shell: true };
 // The agent chooses run_on by these keys, unless the user does.
 const PLACING_KEYS = ["parent_job", "rolling", "tags"];
 const RUN_ON = fieldAt("run_on");
+const SHELL_PATH = FIELDS.find(({ name }) => name === "shell_path");
 
 export const DELETED = "The job was deleted in the meantime. Save restores it with your changes.";
 
@@ -186,6 +187,17 @@ export class Editor {
 
   /** Sends a change of the base, or a new job. It never replaces a job that it does not edit. */
   async send(search, headers, definition = this.definition()) {
+    try {
+      return await this.sendAsItIs(search, headers, definition);
+    } catch (failure) {
+      // Only the agent can tell that the pipes of the command need bash without pipefail.
+      const isChosen = this.entered.has(SHELL_PATH) || this.isFileChanged();
+      if (failure.field !== "shell" || definition.shell !== "bash" || isChosen) throw failure;
+      return this.sendAsItIs(search, headers, { ...definition, shell: "/bin/bash" });
+    }
+  }
+
+  async sendAsItIs(search, headers, definition) {
     if (!this.stored) {
       const body = this.isFileChanged() ? { file: this.file } : definition;
       const options = { body, headers: { ...headers, "If-None-Match": "*" } };

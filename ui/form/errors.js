@@ -93,8 +93,8 @@ const nodeChoice = (word) => `“${fieldAt("run_on").control.brief(word)}”`;
 
 // The phrases of the API, and those of the form. What none of them matches is shown as it is.
 const PHRASES = [
-  [/add shell = bash/, () => "tick “Run in a shell”"],
-  [/set shell = bash/, () => "set “Shell” to bash"],
+  [/add shell = (?:\/bin\/)?bash/, () => "tick “Run in a shell”"],
+  [/set shell = ((?:\/bin\/)?bash)/, (_, shell) => `set “Shell” to ${shell}`],
   [/set shell = true/, () => "set “Shell” to /bin/sh"],
   [/shell = bash/, () => "“Run in a shell”"],
   [/run_on = (all|any|parent)/, (_, word) => nodeChoice(word)],

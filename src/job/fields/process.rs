@@ -14,7 +14,8 @@ pub(crate) const PATH_MAX_BYTES: usize = 4_095;
 
 /// The program of [`Shell::Bash`]. The `PATH` of a job has no say in it.
 pub const BASH: &str = "/bin/bash";
-const BASH_WORD: &str = "bash";
+/// The value of `shell` for [`Shell::Bash`].
+pub(crate) const BASH_WORD: &str = "bash";
 
 /// The variables with which the agent describes a run to its process. A job can't set them.
 pub const RUN_VARIABLES: [&str; 7] = [

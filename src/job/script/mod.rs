@@ -1,4 +1,4 @@
-//! Reads a command that is meant for a shell: to find what would go wrong, and to run its pipes.
+//! Finds what would go wrong in a command that a shell reads.
 //!
 //! The warnings are about a command that can succeed although its work has failed. They are given
 //! when a job is checked or stored, and do not last: the author may know better.
@@ -6,28 +6,50 @@
 mod pipes;
 mod syntax;
 
-use super::shell_words::{file_name, program_of};
-pub(super) use pipes::bash_arguments;
+use super::error::DefinitionError;
+use super::fields::process::{BASH, BASH_WORD};
+use super::shell_words::file_name;
+use pipes::{Pipes, SOURCES, STORES, program};
 use syntax::{Command, Script};
 
 /// The shells whose syntax is that of `sh`.
 pub const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"];
-/// Programs that store or log whatever they get, and so succeed after any failure. `mail` is not
-/// among them, because somebody reads that.
-const SINKS: [&str; 16] = [
-    "aws", "bzip2", "gpg", "gzip", "logger", "lz4", "lzop", "openssl", "pbzip2", "pigz", "rclone",
-    "split", "tee", "ts", "xz", "zstd",
-];
-/// Programs that only produce the input of a pipe or cut it short, and do not fail.
-const SOURCES: [&str; 5] = ["date", "echo", "head", "printf", "yes"];
+/// Programs that log whatever they get, and so succeed after any failure. `mail` is not among them,
+/// because somebody reads that.
+const LOGS: [&str; 3] = ["logger", "tee", "ts"];
 /// The status of a command that SIGPIPE has ended.
 const BROKEN_PIPE: i32 = 141;
+
+/// The value of `shell` with which bash should run `script`: the path if `pipefail` can only harm.
+pub fn bash_for(script: &str) -> &'static str {
+    let pipes = Pipes::of(&Script::read(script));
+    if pipes.is_cut && !pipes.needs_pipefail { BASH } else { BASH_WORD }
+}
+
+/// Why `script` would go wrong with `shell = bash`. The error is about that key if another value
+/// mends it; the dashboard then chooses that value.
+pub(super) fn cut_pipe(script: &str) -> Option<DefinitionError> {
+    let pipes = Pipes::of(&Script::read(script));
+    if !pipes.is_cut {
+        return None;
+    }
+    let why = "with pipefail, a pipe fails when its reader has had enough, as with yes, head or \
+               grep -q";
+    Some(if pipes.needs_pipefail {
+        let remedy = "another pipe needs that option, so put all that precedes this reader in braces, as in \
+             { ls || true; } | head, or as in { dump || [ $? = 141 ]; } | head if its own failure \
+             must count";
+        DefinitionError::new("command", format!("{why}; {remedy}"))
+    } else {
+        DefinitionError::new("shell", format!("{why}; set shell = {BASH}, which leaves that out"))
+    })
+}
 
 /// How a healthy command of a pipe may have made bash end `script` with the status `code`.
 pub fn about_failed_pipe(script: &str, code: i32) -> Option<&'static str> {
     let read = Script::read(script);
-    let pipes = Vec::from_iter(read.pipelines.iter().filter(|it| it.commands.len() > 1));
-    let is_grep = |command: &Command| command.program().ends_with("grep");
+    let pipes = Vec::from_iter(read.pipelines().into_iter().filter(|it| it.commands.len() > 1));
+    let is_grep = |command: &Command| program(command).0.ends_with("grep");
     if code == BROKEN_PIPE && script.contains('|') {
         Some(
             "a command of its pipe was ended because the next one read no more; if that is normal, \
@@ -72,15 +94,15 @@ pub fn about_script(
     }
     let reads_status = script.contains("pipefail") || script.contains("PIPESTATUS");
     let script = Script::read(script);
-    if !reads_status && script.pipelines.iter().any(|it| hides_failure(&it.commands)) {
+    let pipelines = script.pipelines();
+    if !reads_status && pipelines.iter().any(|it| hides_failure(&it.commands)) {
         warnings.push(format!(
             "only the last command of a pipe gives the exit code, so a failure before the | counts \
              as a success; {to_fail_pipe}"
         ));
     }
-    if may_be_dash
-        && let Some(syntax) = script.commands().find_map(bash_words).or(script.bash_syntax)
-    {
+    let mut commands = pipelines.iter().flat_map(|pipeline| &pipeline.commands);
+    if may_be_dash && let Some(syntax) = commands.find_map(bash_words).or(script.bash_syntax) {
         let why = format!("dash, the /bin/sh of Debian, does not know {syntax}");
         warnings.push(format!("{why}; set {to_use_bash}"));
     }
@@ -89,7 +111,7 @@ pub fn about_script(
 
 /// The words of `command` that only bash knows.
 fn bash_words(command: &Command) -> Option<&'static str> {
-    let (program, args) = program_of(&command.words);
+    let (program, args) = program(command);
     let has = |wanted: &str| args.iter().any(|arg| arg == wanted);
     match program {
         "source" => Some("source"),
@@ -101,7 +123,9 @@ fn bash_words(command: &Command) -> Option<&'static str> {
 
 fn hides_failure(pipe: &[Command]) -> bool {
     pipe.array_windows().any(|[source, sink]| {
-        SINKS.contains(&sink.program()) && !SOURCES.contains(&source.program())
+        let [source, sink] = [program(source).0, program(sink).0];
+        let is_sink = STORES.contains(&sink) || LOGS.contains(&sink);
+        is_sink && source != "head" && !SOURCES.contains(&source)
     })
 }
 

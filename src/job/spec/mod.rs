@@ -29,7 +29,6 @@ use super::fields::processors::Processors;
 use super::fields::secrets::Secrets;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
-use super::script::bash_arguments;
 use super::shell_words::command_words;
 use crate::Feature;
 use reader::{SpecReader, StoredValue};
@@ -348,7 +347,8 @@ job_fields! {
     /// `default-run-on` of the agent decides, as it does for an HTTP job with `tags` whose URL is
     /// not on loopback. Under `any`, a command follows a parent for one node, or for all nodes with
     /// its own `tags`; without tags, it needs this key below a parent for several. An update
-    /// without this key keeps that decision, unless it changes `tags` or `parent_job`.
+    /// without this key keeps that decision, unless it changes `tags`, `parent_job`, or whether the
+    /// URL is on loopback.
     run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
         schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 },
         is_inheritable = true;
@@ -614,10 +614,9 @@ impl Spec {
         if let Some(shell) = self.shell.path() {
             let mut argv = vec![shell.to_owned()];
             if self.shell == Shell::Bash {
-                argv.extend(bash_arguments(shell, &self.command));
-            } else {
-                argv.extend(["-c".into(), self.command.clone()]);
+                argv.extend(["-o".into(), "pipefail".into()]);
             }
+            argv.extend(["-c".into(), self.command.clone()]);
             return Ok(argv);
         }
         let words = command_words(&self.command)?.into_argv();

@@ -110,7 +110,10 @@ impl NeedIndex {
         if let Some(trap) = traps::lasting(&spec).first() {
             // The message is a part of the stored ID, so another one would end an open alert.
             let (cause, message) = match traps::missing_shell(&spec) {
-                Some(_) => (ProblemCause::ShellMissing, trap.to_string().replace("bash", "true")),
+                Some(_) => {
+                    let message = trap.to_string().replace(BASH, "true").replace("bash", "true");
+                    (ProblemCause::ShellMissing, message)
+                }
                 None => (ProblemCause::JobInvalid, trap.to_string()),
             };
             self.add_finding(job, cause, &message);

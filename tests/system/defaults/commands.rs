@@ -37,7 +37,7 @@ fn an_added_pipe_fails_with_its_first_command() {
     for (name, script, state, cause) in [
         ("dump", "cat missing | gzip >/dev/null", "failed", "any command in its pipe"),
         ("none", "echo a | grep b | cat", "failed", "a grep that finds nothing"),
-        ("unread", "set -E; seq 999999 | true", "failed", "read no more"),
+        ("unknown", "seq 999999 | sh -c true", "failed", "read no more"),
         ("both", "cat missing &>/dev/null", "failed", "status 1"),
         ("test", "[[ -d / ]] && echo done | cat", "succeeded", ""),
     ] {

@@ -55,98 +55,54 @@ fn what_a_command_sends_to_dev_null_is_discarded_without_a_shell() {
     assert!(run(&agent, "a")["reason"].to_string().contains("there is no program"));
 }
 
-/// Adds each script, and checks the exit code and the output of its run.
-#[track_caller]
-fn check_scripts(rows: &[(&str, i32, &str)]) {
-    let agent = plain().start();
-    let mut wrong = Vec::new();
-    for (at, (script, code, output)) in rows.iter().enumerate() {
-        let name = format!("job{at}");
-        let (is_added, said) = client(&agent, &["add", &name, "@manually", "--", script]);
-        let ended = if is_added { run(&agent, &name) } else { said.into() };
-        // The cause of a failure stands in for an empty output.
-        let printed = if ended["output_bytes"] == 0 { Some("") } else { ended["output"].as_str() };
-        if ended["exit_code"] != *code || printed != Some(output) {
-            wrong.push(format!("{script}: {ended}"));
-        }
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
 #[test]
 fn a_reader_that_has_had_enough_changes_no_branch_and_fails_no_run() {
-    check_scripts(&[
-        ("seq 999999 | grep -q 1 || echo act", 0, ""),
-        ("if seq 999999|grep -q 1; then echo found; fi", 0, "found\n"),
-        ("! seq 999999 |& grep -q 1", 1, ""),
-        ("yes | sh -c 'read a; echo $a'", 0, "y\n"),
-        ("seq 999999 | sh -c true", 0, ""),
-        ("while :; do echo y; done | head -1", 0, "y\n"),
-        ("a=$(seq 999999 | sort -n | head -1) && echo $a", 0, "1\n"),
-        ("a=\"`yes | head -1`\" && echo $a", 0, "y\n"),
-        // Python and curl also ignore the signal, and exit with an error of their own.
-        ("(trap '' PIPE; seq 999999 2>&- || exit 23) | head -1", 0, "1\n"),
-        ("seq 999999 | head -c 9 | gzip | gunzip | wc -c", 0, "9\n"),
-        ("set -euo pipefail; yes | head -1; true", 0, "y\n"),
-        ("echo a | grep -q a && echo -q | grep -e -q | cat", 0, "-q\n"),
-        ("f() { yes | head -1; } # it's\ncase a in a|b) f && echo on;; esac", 0, "y\non\n"),
-    ]);
+    let agent = plain().start();
+    let dump = "cat missing 2>/dev/null | gzip >/dev/null";
+    for (name, script, state, output) in [
+        ("or", "seq 999999 | grep -q 1 || echo act", "succeeded", ""),
+        ("if", "if seq 999999|grep -q 1; then echo found; fi", "succeeded", "found\n"),
+        ("yes", "yes | sh -c 'read a; echo $a'", "succeeded", "y\n"),
+        ("set", "a=$(seq 999999 | sort -n | head -1) && echo $a", "succeeded", "1\n"),
+        ("both", &format!("{{ yes || true; }} | head -1 && {dump}"), "failed", "y\n"),
+    ] {
+        let (is_added, said) = client(&agent, &["add", name, "@manually", "--", script]);
+        assert!(is_added && !said.contains("shell = bash"), "{script}: {said}");
+        assert_eq!(said.contains("only the last command"), name != "both", "{script}: {said}");
+        let ended = run(&agent, name);
+        assert_eq!((&ended["state"], &ended["output"]), (&state.into(), &output.into()), "{name}");
+    }
+    let both = format!("yes | head -1 && {dump}");
+    let (is_added, said) = client(&agent, &["add", "a", "@manually", "--", &both]);
+    assert!(!is_added && said.contains("|| true; } |"), "{said}");
+    for (name, dump, state) in [("cut", "seq 999999", "succeeded"), ("bad", "false", "failed")] {
+        let script = format!("{{ {dump} || [ $? = 141 ]; }} | head -c 9 | gzip >/dev/null");
+        assert!(client(&agent, &["add", name, "@manually", "--", &script]).0, "{script}");
+        assert_eq!(run(&agent, name)["state"], state, "{script}");
+    }
 }
 
 #[test]
-fn a_writer_that_fails_by_itself_fails_its_pipe() {
-    check_scripts(&[
-        ("(exit 3) | head -100 | cat", 3, ""),
-        ("sh -c 'echo a; exit 3' | head -c 1G >/dev/null", 3, ""),
-        ("sh -c 'echo a; sleep 0.3; exit 3' | head -1", 3, "a\n"),
-        ("(exit 3) | true", 3, ""),
-        ("(exit 141) | cat", 141, ""),
-        ("yes | (exit 3) | cat", 3, ""),
-        ("yes | (exit 3)", 3, ""),
-        ("yes | head -1 && (exit 3) | gzip >/dev/null && echo upload", 3, "y\n"),
-        ("set -e; { (exit 3); echo more; } | cat; echo upload", 3, ""),
-    ]);
-}
-
-#[test]
-fn the_commands_of_a_pipe_do_what_they_do_at_a_prompt() {
-    check_scripts(&[
-        ("(exit 3); echo $? $# $0 | cat", 0, "3 0 /bin/bash\n"),
-        (": 'a b' && echo \"$_\" | cat", 0, "a b\n"),
-        ("(exit 3) | cat; echo ${PIPESTATUS[@]} | cat", 0, "3 0\n"),
-        ("\n\necho $LINENO | cat", 0, "3\n"),
-        ("cat <<E | tr a b # c | d\na | 'a\nE\necho \"e | f\" g\\|h", 0, "b | 'b\ne | f g|h\n"),
-        ("for a do echo | cat; done; echo $[1|2] $((1|4)) | cat", 0, "3 5\n"),
-        ("[[ 1 =~ ^[[:digit:]]|a ]] && a=(b '|' c) && echo ${a[1]} | cat", 0, "|\n"),
-        ("shopt -s lastpipe; echo a | read b; echo $b", 0, "a\n"),
-        ("set -E; trap 'echo error' ERR; false | cat", 1, "error\n"),
-        ("true | sleep 9 & sleep 0.2; cat /proc/$!/comm; kill $!", 0, "sleep\n"),
-        ("sleep 9 & jobs -p | wc -l; kill $!", 0, "1\n"),
-        ("seq 3 | { read a; { sleep 0.2; cat; } <&0 & } | cat", 0, "2\n3\n"),
-    ]);
-}
-
-#[test]
-fn a_command_with_a_trap_is_refused_unless_it_is_stored() {
+fn a_pipe_that_pipefail_would_fail_is_refused_unless_it_is_stored() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("a.conf");
     let agent = plain().flag("--jobs-dir", &dir.path().to_string_lossy()).start();
-    let job = manual(&agent, json!({"command": "echo a?b&c", "shell": "bash"}));
-    assert!(agent.post("/v1/jobs", job.clone()).expect(400).text().contains("cuts a word"));
-    write(&file, "[b]\nschedule = @manually\nshell = bash\ncommand = echo a?b&c\n");
+    let job = manual(&agent, json!({"command": "yes | head -1", "shell": "bash"}));
+    assert!(agent.post("/v1/jobs", job.clone()).expect(400).text().contains("shell = /bin/bash"));
+    write(&file, "[b]\nschedule = @manually\nshell = bash\ncommand = yes | head -1\n");
     for words in ["reload --data-dir DIR", &format!("job check {}", file.display())] {
         let (code, said) = command(&agent, words);
-        assert!(code == Some(1) && said.contains("a.conf:4: command: "), "{words}: {said}");
+        assert!(code == Some(1) && said.contains("a.conf:3: shell: "), "{words}: {said}");
     }
     fs::remove_file(&file).expect("it is ours");
     assert_eq!(command(&agent, "reload --data-dir DIR").0, Some(0));
 
     restore(&agent, job.clone());
-    wait_for_text(&agent, "status -o json", "cuts a word");
+    wait_for_text(&agent, "status -o json", "shell = /bin/bash");
     agent.post("/v1/jobs", job).expect(201);
     write(&file, &command(&agent, "job export a").1);
     assert_eq!(command(&agent, &format!("job apply -f {}", file.display())).0, Some(0));
-    agent.patch("/v1/jobs/a", json!({"command": "echo a?b&d"})).expect(400);
+    agent.patch("/v1/jobs/a", json!({"command": "yes | head -2"})).expect(400);
 }
 
 #[test]

@@ -7,7 +7,9 @@ use serde_json::{Map, Value};
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_job::fields::process::BASH;
 use bellwether_job::format::file;
+use bellwether_job::script::bash_for;
 use bellwether_job::shell_words::{SyntaxKind, command_words, file_name, shell_word};
 
 use crate::client::ApiRequest;
@@ -33,6 +35,12 @@ pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         }
         stored => report(cx, &stored?, "was added", "add")?,
     }
+    if !cx.line.has("shell") && job["shell"] == BASH {
+        log::info!(
+            "{name} gets shell = {BASH}, because a reader in its pipe stops early; as at a \
+             prompt, only the last command of a pipe then counts"
+        );
+    }
     if !cx.line.is_dry_run()
         && let Some(user) = user_of(cx, cx.line.arg(0))
     {
@@ -47,7 +55,8 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     keys.insert("name".into(), line.arg(0).into());
     keys.insert("schedule".into(), line.arg(1).into());
     let words = line.args.get(2..).unwrap_or_default();
-    keys.insert("command".into(), command(words).into());
+    let command = command(words);
+    keys.insert("command".into(), command.as_str().into());
     for (option, value) in &line.options {
         let Some(key) = option.job_key else { continue };
         if key == "processors"
@@ -91,7 +100,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         return Ok(keys.into());
     }
     if has_command {
-        keys.entry("shell").or_insert("bash".into());
+        keys.entry("shell").or_insert(bash_for(&command).into());
     } else if keys.get("executor").is_none_or(|executor| executor == "shell") {
         return Err("COMMAND is missing; give it after --, or give --url or --unit".into());
     }

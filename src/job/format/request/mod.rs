@@ -31,7 +31,7 @@ use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
-use crate::script::about_script;
+use crate::script::{about_script, bash_for};
 use crate::shell_words::{SyntaxKind, command_words};
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::traps::ShellKey;
@@ -250,7 +250,8 @@ impl Draft {
         warnings.extend(warnings::about_values(&spec, context.nodes));
         check_times(&spec)?;
         let is_or_was_child = !spec.parent_job.is_empty() || !base.0.parent_job.is_empty();
-        let is_anew = stored.is_none() || mode == Mode::Replace || (has_run_on && is_or_was_child);
+        let is_reset = has_run_on && (is_or_was_child || spec.calls_other_host());
+        let is_anew = stored.is_none() || mode == Mode::Replace || is_reset;
         check_targets(&mut spec, run_on_given, is_anew)?;
         let is_default = is_anew && !run_on_given;
         if is_default {
@@ -349,7 +350,8 @@ fn about_command(spec: &Spec, shell_key: ShellKey) -> Vec<String> {
     if spec.shell != Shell::Bash
         && let Some(shell) = spec.shell.path()
     {
-        for warning in about_script(&spec.command, shell, ["shell = bash", "set shell = bash"]) {
+        let to_use_bash = format!("shell = {}", bash_for(&spec.command));
+        for warning in about_script(&spec.command, shell, [&to_use_bash, "set shell = bash"]) {
             warnings.push(format!("command: {warning}"));
         }
     }

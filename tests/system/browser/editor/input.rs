@@ -22,6 +22,7 @@ fn input_is_kept_checked_and_stored_as_it_was_meant() {
     a_draft_survives_and_notices_other_changes(&tab, agent);
     a_draft_is_discarded_or_outlives_its_job(&tab, agent);
     all_errors_are_shown_at_once(&tab, agent);
+    a_pipe_into_head_gets_bash_without_pipefail(&tab, agent);
 
     unfold(&tab, EDIT);
     turn(&tab, "As text", "file");
@@ -146,6 +147,14 @@ fn all_errors_are_shown_at_once(tab: &Tab<'_>, agent: &Agent) {
     click(tab, "Add mail");
     assert_eq!(tab.texts("label:has([value=late])"), ["Late"]);
     assert_eq!(save(tab, agent, "child")["parent_job"], "backup");
+}
+
+fn a_pipe_into_head_gets_bash_without_pipefail(tab: &Tab<'_>, agent: &Agent) {
+    unfold(tab, "#/new");
+    for (name, text) in [("name", "first"), ("schedule", "@yearly"), ("command", "ls | head")] {
+        fill(tab, name, text);
+    }
+    assert_eq!(save(tab, agent, "first")["shell"], "/bin/bash");
 }
 
 #[test]
