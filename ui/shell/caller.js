@@ -64,6 +64,8 @@ export function signInForm({ message }, then) {
   const request = isLocal() ? "Open the whole address that bellwether ui has printed."
     : "Enter your token for this cluster.";
   const enter = (values) => {
+    // The agent may have refused the former token before this page has noticed its end.
+    expiresAt = Infinity;
     setToken(values.token.trim(), Boolean(values.remember));
     then();
   };
