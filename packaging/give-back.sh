@@ -29,5 +29,5 @@ fi
 
 files=$(find /etc/bellwether/jobs.d /etc/bellwether/cron.d -mindepth 1 -maxdepth 1 2>/dev/null)
 if [ -n "$files" ]; then
-    warn "the jobs of these files no longer run:" "$files"
+    warn "the jobs of these files no longer run, unless a timer has taken over:" "$files"
 fi
