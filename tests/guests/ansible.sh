@@ -33,6 +33,8 @@ for program in dump upload clean-cache; do
 done
 block files.md 'Deploy with Ansible' >play.yml
 block files.md 'Define a job' >backup.conf
+# The home of www-data, which a web server would have created.
+mkdir /var/www
 echo '15 2 * * * www-data /usr/local/bin/clean-cache' >/etc/cron.d/shop
 
 step "the playbook creates the jobs, and changes nothing the second time"
