@@ -46,6 +46,7 @@ const FILE_WAIT: Duration = Duration::from_secs(3);
 
 /// The empty directory of a launcher with a policy. Its jobs cannot enter the data directory.
 const EMPTY_DIR: &str = "/run/bellwether-empty";
+const EMPTY_DIR_MODE: u32 = 0o555;
 
 /// Starts processes, with the defaults that all of them share. These are looked up once.
 #[derive(Debug)]
@@ -121,7 +122,9 @@ impl Spawner {
             if !path.is_dir() {
                 fs::create_dir(path)?;
             }
-            fs::set_permissions(path, Permissions::from_mode(0o555))?;
+            if fs::metadata(path)?.permissions().mode() & 0o777 != EMPTY_DIR_MODE {
+                fs::set_permissions(path, Permissions::from_mode(EMPTY_DIR_MODE))?;
+            }
             io::Result::Ok(CString::new(path.as_os_str().as_bytes())?)
         };
         policy.rights().as_root(create).map_err(|error| {
