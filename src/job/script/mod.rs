@@ -36,9 +36,9 @@ pub(super) fn cut_pipe(script: &str) -> Option<DefinitionError> {
     let why = "with pipefail, a pipe fails when its reader has had enough, as with yes, head or \
                grep -q";
     Some(if pipes.needs_pipefail {
-        let remedy = "another pipe needs that option, so put all that precedes this reader in braces, as in \
-             { ls || true; } | head, or as in { dump || [ $? = 141 ]; } | head if its own failure \
-             must count";
+        let remedy = "another pipe needs that option, so put all that precedes this reader in \
+                      braces, as in { ls || true; } | head, or as in { dump || [ $? = 141 ]; } | \
+                      head if its own failure must count";
         DefinitionError::new("command", format!("{why}; {remedy}"))
     } else {
         DefinitionError::new("shell", format!("{why}; set shell = {BASH}, which leaves that out"))

@@ -18,6 +18,7 @@ start() {
 [dump]
 schedule = 0 3 * * *
 tags.role = db
+run_on = all
 command = /usr/local/bin/dump
 
 [upload]
