@@ -143,6 +143,8 @@ impl Unrun {
     /// The records that report the next jobs. The restore must be in force, and no record about a
     /// job may wait to be applied.
     pub(super) fn take_records(&mut self, view: &ApiView<'_>) -> Vec<Record> {
+        // The clock may have been set back since the commit.
+        self.commit(view.now.wall.second());
         let mut records = Vec::new();
         for _ in 0..REPORTED_AT_ONCE {
             let Some(((time, name), done_until)) = self.jobs.pop_first() else { break };
