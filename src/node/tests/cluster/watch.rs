@@ -53,6 +53,8 @@ pub(super) struct Watch {
     retries: BTreeMap<RunId, (u64, Wall)>,
     /// The requests whose answers said that nothing was changed.
     pub(super) refused: BTreeSet<String>,
+    /// The requests whose restores are committed.
+    restorers: BTreeSet<String>,
     /// The leader of each epoch.
     leaders: BTreeMap<Epoch, usize>,
     /// Whether wall clocks are set in this simulation.
@@ -73,6 +75,7 @@ impl Watch {
     pub(super) fn new(steps: bool) -> Self {
         Self {
             oracle: Oracle::new(),
+            restorers: BTreeSet::new(),
             releases: Releases::default(),
             committed: Vec::new(),
             voters: Vec::new(),
@@ -195,7 +198,12 @@ impl Watch {
         // A node repeats a forwarded request only if it has had no effect.
         let of_client = |actor: &str| actor.starts_with('r') && actor[1..].parse::<u64>().is_ok();
         let is_single = !matches!(entry.record, Record::RestorePart(_) | Record::RestoreCommit(_));
-        let is_once = effects <= 1 || !is_single || !of_client(&entry.actor);
+        if matches!(entry.record, Record::RestoreCommit(_)) {
+            self.restorers.insert(entry.actor.clone());
+        }
+        // A restore reports the times that it has passed over, in records of their own.
+        let is_report = self.restorers.contains(&entry.actor);
+        let is_once = effects <= 1 || !is_single || is_report || !of_client(&entry.actor);
         assert!(is_once, "{} is applied twice: {entry:?}", entry.actor);
         match (change, &entry.record) {
             (StateChange::Claimed(job, group), _) => {

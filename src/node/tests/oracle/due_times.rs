@@ -187,7 +187,7 @@ impl Oracle {
         let now = wall.second();
         if is_late {
             let has_passed = time_of_at(&spec).is_some_and(|at| at <= now);
-            assert!(has_passed && !spec.disabled, "{}: this time is not missed", put.name);
+            assert!(has_passed && !spec.disabled, "this time is not missed at {now:?}: {put:?}");
         }
         let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
         let mut expected = now.max(start);
