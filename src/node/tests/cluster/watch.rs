@@ -53,8 +53,8 @@ pub(super) struct Watch {
     retries: BTreeMap<RunId, (u64, Wall)>,
     /// The requests whose answers said that nothing was changed.
     pub(super) refused: BTreeSet<String>,
-    /// The requests whose restores are committed.
-    restorers: BTreeSet<String>,
+    /// The requests whose restores are committed, with the jobs that they have reported as late.
+    restores: BTreeMap<String, BTreeSet<String>>,
     /// The leader of each epoch.
     leaders: BTreeMap<Epoch, usize>,
     /// Whether wall clocks are set in this simulation.
@@ -75,7 +75,7 @@ impl Watch {
     pub(super) fn new(steps: bool) -> Self {
         Self {
             oracle: Oracle::new(),
-            restorers: BTreeSet::new(),
+            restores: BTreeMap::new(),
             releases: Releases::default(),
             committed: Vec::new(),
             voters: Vec::new(),
@@ -199,10 +199,13 @@ impl Watch {
         let of_client = |actor: &str| actor.starts_with('r') && actor[1..].parse::<u64>().is_ok();
         let is_single = !matches!(entry.record, Record::RestorePart(_) | Record::RestoreCommit(_));
         if matches!(entry.record, Record::RestoreCommit(_)) {
-            self.restorers.insert(entry.actor.clone());
+            self.restores.entry(entry.actor.clone()).or_default();
         }
-        // A restore reports the times that it has passed over, in records of their own.
-        let is_report = self.restorers.contains(&entry.actor);
+        // After its commit, a restore reports each time that it has passed over once.
+        let is_report = match (&entry.record, self.restores.get_mut(&entry.actor)) {
+            (Record::LatePut(late), Some(reported)) => reported.insert(late.put.name.clone()),
+            _ => false,
+        };
         let is_once = effects <= 1 || !is_single || is_report || !of_client(&entry.actor);
         assert!(is_once, "{} is applied twice: {entry:?}", entry.actor);
         match (change, &entry.record) {
